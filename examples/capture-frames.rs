@@ -23,7 +23,7 @@ use weir_core::decide::{Charge, Limiter};
 use weir_core::gossip::codec::{Body, Delta, FRAME_VERSION, Frame, TransferKind, decode};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, ReplicaId};
-use weir_core::{CountBy, Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::{CountBy, Hits, KeyHash, Now, Rule, SendThresholds, SyncMode, UnixMillis};
 
 /// That of the fuzz target `replication`, so that the rows of the seeds are in time there.
 const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
@@ -173,7 +173,7 @@ impl Virtual {
             mode,
             ..Rule::new(name, [window.parse().expect("a limit")])
         });
-        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, Significance::default(), 1 << 15);
+        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, SendThresholds::default(), 1 << 15);
         let id = ReplicaId {
             node: format!("n{index:04}").parse().expect("a node id"),
             generation: Generation(1),

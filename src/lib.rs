@@ -32,22 +32,22 @@ pub mod config {
     pub use crate::compat::config::{Config, LimitsConfig};
     pub use crate::compat::settings::Settings;
     #[doc(hidden)]
-    pub use weir_config::refused_header;
+    pub use weir_config::header_change_error as refused_header;
     pub use weir_config::{
         AccessLogConfig, AccessLogFormat, AccessLogPath, AdminConfig, AgentPattern, Argument, ArgumentValues,
         Balance, BasicAuth, BoundedConfig, CONSUMERS_FILE_BYTES_MAX, CertificateConfig, Changes,
-        Circumstances, ClientAuth, ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError,
+        TemplateContext as Circumstances, ClientAuth, ClientAuthConfig, ClientIpHeader, ClusterConfig, ConfigError,
         ConfigErrors, CorrelationId, CorsConfig, DescriptorConfig, DescriptorLimit, DescriptorOptions,
         DnsConfig, DomainConfig, EjectionConfig, ExternalAuth, FILE_BYTES_MAX, FixedResponse, Forward,
         GatewayServiceConfig, HashBy, HeaderCase, HeaderChanges, HeaderMatch, HealthConfig, HostMatch,
-        IdGenerator, IpRestriction, KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, ListenerConfig,
-        LogConfig, Mirror, NoBalance, Origin, OriginMatch, Origins, PartAction, PathChange, PathMatch,
+        IdGenerator, IpRestriction, SNAPSHOT_WINDOW_MIN as KEPT_WINDOW_MIN, KubernetesConfig, LONG_WINDOW, Layer, ListenerConfig,
+        LogConfig, Mirror, InvalidBalance as NoBalance, Origin, OriginMatch, Origins, SplitAction as PartAction, PathChange, PathMatch,
         Pattern, PatternError, PemSource, ProxyConfig, QueryChanges, QueryMatch, RatelimitConfig, Redirect,
         ReloadConfig, Replacement, ResponseChanges, RetryConfig, RouteAction, RouteConfig, RouteMatch,
-        RoutePart, RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange, Surroundings,
+        WeightedAction as RoutePart, RoutePolicies as RouteTerms, RoutingConfig, SessionCookie, SnapshotConfig, StatusRange, HostInfo as Surroundings,
         SyncConfig, Target, Template, TlsConfig, TlsVersion, TracingConfig, UpstreamConfig, UpstreamHost,
-        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, WithoutShare, arguments, clash,
-        has_other_identities, json_schema, nearest, plain_beginning, rule_object_schema, rule_of_object,
+        UpstreamProtocol, UpstreamTls, UrlScheme, UserAgents, ValueMatch, NoSharePolicy as WithoutShare, arguments, addresses_conflict as clash,
+        identity_keys_differ as has_other_identities, json_schema, nearest, required_prefix as plain_beginning, rule_object_schema, rule_from_object as rule_of_object,
     };
 }
 
@@ -63,19 +63,19 @@ pub mod gateway {
     #[doc(hidden)]
     pub use crate::compat::manifests::{ManifestOptions, Manifests};
     #[doc(hidden)]
-    pub use weir_gateway::Placement;
-    pub use weir_gateway::{Addresses, Ending, Hangups, Look};
+    pub use weir_gateway::ExplicitSettings as Placement;
+    pub use weir_gateway::{Addresses, ShutdownOutcome as Ending, ControlSignals as Hangups, FileDigests as Look};
     #[cfg(feature = "kubernetes")]
     #[doc(hidden)]
-    pub use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Verdict};
+    pub use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, CheckResult as Verdict};
 }
 
 #[doc(hidden)]
 pub mod admin {
-    pub use weir_admin::{Admin, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, Refused, TIMEOUT};
+    pub use weir_admin::{Admin, AdminListener, CONNECTIONS_MAX, LimitsChange, Node, AdminError as Refused, TIMEOUT};
 
     pub mod audit {
-        pub use weir_admin::audit::{Fullest, fullest, readings, totals};
+        pub use weir_admin::audit::{PeakUsage as Fullest, peak_usage as fullest, window_samples as readings, excess_samples as totals};
     }
 
     pub mod burst_protection {
@@ -84,27 +84,27 @@ pub mod admin {
 
     pub mod metrics {
         pub use weir_admin::metrics::{
-            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryReading, GossipReading,
-            HistogramReading, Metrics, RouteReading, Scrape, UpstreamReading, WaitReading,
+            AuditedExcess, AuditedWindow, CONTENT_TYPE, DecisionCount, DiscoveryStats as DiscoveryReading, GossipStats as GossipReading,
+            HistogramSnapshot as HistogramReading, Metrics, RouteStats as RouteReading, Scrape, UpstreamStats as UpstreamReading, TokenWaitStats as WaitReading,
         };
     }
 
     pub mod status {
-        pub use weir_admin::status::{Insight, lasting, listed, status};
+        pub use weir_admin::status::{StatusInputs as Insight, format_duration as lasting, join_names as listed, status};
     }
 
     pub mod troubles {
-        pub use weir_admin::troubles::Trouble;
+        pub use weir_admin::troubles::LocalProblem as Trouble;
     }
 
     pub mod views {
         pub use crate::compat::admin::{ClientView, RankingView};
         pub use weir_admin::views::{
             AuditView, BanView, BansView, ChangeView, ClientWindowView, ErrorView, ExcessView, FindingView,
-            ForgetView, LimitView, LimitsView, MemberView, ModeView, NameView, NodeState, NodeStatusView,
+            ForgetView, LimitView, LimitsView, MemberView, ModeView, DnsNameView as NameView, NodeState, NodeStatusView,
             NodeView, PeersView, PreviewView, PreviewWindowView, RankedView, ReadinessView, ReplicaView,
             ResetRequest, ResetView, ResetWindowView, RosterView, RuleSource, RuleView, SelfView, ShareView,
-            StatusView, UnbanView, Urgency, WillView, WindowAuditView, WindowsRequest, rfc3339,
+            StatusView, UnbanView, Urgency, HandoffView as WillView, WindowAuditView, WindowsRequest, rfc3339,
         };
     }
 }
@@ -112,18 +112,18 @@ pub mod admin {
 #[doc(hidden)]
 pub mod admission {
     pub use weir_node::admission::{
-        ANNOUNCE_MAX, Announced, ConfirmationWaits, LATENCY_BUCKETS, OnDue, Rights, Slots, WaitEnd, WaitLog,
-        bucket_of, get_in_touch, micros, wall_clock,
+        ANNOUNCE_MAX, FlushFuture as Announced, LeaseWaits as ConfirmationWaits, LATENCY_BUCKETS, GossipWaker as OnDue, AdmissionDriver as Rights, Slots, WaitOutcome as WaitEnd, WaitLog,
+        bucket_index as bucket_of, get_in_touch, micros, wall_clock,
     };
 }
 
 #[doc(hidden)]
 pub mod bounded {
     pub use weir_core::bounded::{
-        Account, AnnouncedMode, Answer, Ask, Bequest, Blocked, Escrow, EscrowReading, EscrowStatus, Estate,
-        EstateError, EstateRecord, ForgetError, Logs, MemberStatus, Membership, Outcome, PeriodStatus,
-        RecordError, Rights, Roster, RosterConfig, RosterRecord, ShareTable, Sight, Will, WillStatus,
-        allowance, grace, heir, priority, replica_hash,
+        TokenAccount as Account, AnnouncedMode, TokenReply as Answer, TokenRequest as Ask, HandoffEntry as Bequest, NoShareReason as Blocked, Escrow, EscrowStats as EscrowReading, EscrowStatus, HandoffState as Estate,
+        HandoffError as EstateError, HandoffRecord as EstateRecord, ForgetError, LogProgress as Logs, MemberStatus, Membership, EscrowChanges as Outcome, PeriodStatus,
+        RecordError, TokenExchange as Rights, Roster, RosterConfig, RosterRecord, ShareTable, MemberInfo as Sight, Handoff as Will, HandoffStatus as WillStatus,
+        allowance, grace, choose_successor as heir, priority, replica_hash,
     };
 }
 
@@ -153,7 +153,7 @@ pub mod cli {
 
     #[cfg(feature = "experiments")]
     pub mod compare {
-        pub use weir_experiments::compare::{Contestant, Fault, Pattern, run};
+        pub use weir_experiments::compare::{ComparedMode as Contestant, Fault, Pattern, run};
 
         pub mod reference {
             pub use weir_experiments::reference_gateway::run;
@@ -180,7 +180,7 @@ pub mod cli {
 
     pub mod http {
         pub use weir_client::http::{
-            BODY_BYTES_MAX, Client, Response, TIMEOUT, admin_headers, request, success,
+            BODY_BYTES_MAX, Client, Response, TIMEOUT, admin_headers, request, require_ok as success,
         };
     }
 
@@ -226,16 +226,16 @@ pub mod cli {
 pub mod cluster {
     pub use crate::compat::cluster::{Cluster, find_advertise};
     pub use weir_cluster::{
-        Announcement, Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus,
+        ModeAnnouncement as Announcement, Attributes, ChangeError, ClusterError, ClusterHandle, ClusterStatus,
         DATAGRAM_BYTES_MIN, DiscoveryStatus, DynamicSeeds, Flusher, LeaveOutcome, LimitChange, LimitChanges,
-        Member, ModeVersion, NameStatus, Presence, RowCount, RowCounts, Signals, Span, TransportStats,
+        Member, ModeVersion, DnsNameStatus as NameStatus, Presence, RowCount, RowCounts, Signals, WindowRange as Span, TransportStats,
         check_keys,
     };
 
     pub mod fragment {
         pub use weir_cluster::transport::fragment::{
-            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, Header, MESSAGE_BYTES_MAX,
-            Reassembly, TooLong, parse, split,
+            Content, ContentError, FRAME_HEADER, Fragment, HEADER_BYTES_MAX, PlaintextHeader as Header, MESSAGE_BYTES_MAX,
+            Reassembly, MessageTooLong as TooLong, parse, split,
         };
     }
 
@@ -244,70 +244,70 @@ pub mod cluster {
     }
 
     pub mod seal {
-        pub use weir_cluster::crypto::seal::{Envelope, OpenError};
+        pub use weir_cluster::crypto::seal::{Envelope, DecryptError as OpenError};
     }
 
     pub mod snapshot {
         pub use crate::compat::cluster::{Keeper, Place};
-        pub use weir_cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading, Written};
+        pub use weir_cluster::snapshot::{SnapshotHeader as Head, Reader, SnapshotError, SnapshotStats as SnapshotReading, WriteSummary as Written};
     }
 }
 
 #[doc(hidden)]
 pub mod consumers {
     pub use weir_auth::{
-        Access, AuthConfig, CREDENTIAL_BYTES_MAX, Caller, Callers, Claims, Consumer, Credential,
-        CredentialHash, CredentialKind, Directory, DiscoveryError, FIELDS, FetchOptions, HtpasswdError,
-        HtpasswdUser, Issuer, KeysUrl, Known, NoHash, NoKey, NoKeys, NoKeysUrl, NoSource, Presentation,
-        Presented, PublishedKeys, Rejection, RequiredClaim, Source, TOKEN_BYTES_MAX, TokenKey, TokenPlace,
-        TokenRejection, TokenTerms, TokenTimes, Unproven,
+        AccessList as Access, AuthConfig, CREDENTIAL_BYTES_MAX, Caller, ConsumerSet as Callers, Claims, Consumer, Credential,
+        CredentialHash, CredentialKind, ConsumerIndex as Directory, DiscoveryError, CONSUMER_HEADERS as FIELDS, FetchOptions, HtpasswdError,
+        HtpasswdUser, Issuer, JwksUrl as KeysUrl, ConsumerEntry as Known, InvalidHash as NoHash, NoKey, EmptyJwks as NoKeys, InvalidJwksUrl as NoKeysUrl, InvalidSource as NoSource, AuthRequest as Presentation,
+        FoundCredential as Presented, JwksCache as PublishedKeys, AuthRejection as Rejection, RequiredClaim, CredentialSource as Source, TOKEN_BYTES_MAX, TokenKey, TokenLocation as TokenPlace,
+        TokenRejection, TokenPolicy as TokenTerms, TimeChecks as TokenTimes, AuthFailure as Unproven,
     };
 }
 
 #[doc(hidden)]
 pub mod kong {
     pub use weir_kong::{
-        Conversion, Converted, KONG_FILE_BYTES_MAX, LIMITING, Policies, Source, Summary, Variables,
-        beginning, convert, convert_all, convert_tree, redirect_to,
+        Conversion, TreeConversion as Converted, KONG_FILE_BYTES_MAX, LIMIT_PLUGINS as LIMITING, PolicyMapping as Policies, KongFile as Source, Summary, Variables,
+        prefix_regex as beginning, convert, convert_all, convert_tree, redirect_to,
     };
 }
 
 #[doc(hidden)]
 pub mod limit {
-    pub use weir_config::WithoutShare;
+    pub use weir_config::NoSharePolicy as WithoutShare;
     pub use weir_core::bounded::{NoShares, Shares};
     pub use weir_core::clients::{DeniedKey, DeniedKeys, KeyNames};
     pub use weir_core::counters::Counters;
     pub use weir_core::decide::{
-        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason, Due,
+        Adjustment, Admission, AdmissionEnd, Amendment, Ban, BanStats, Charge, Decision, DenialReason, SyncAction as Due,
         HeaderNames, KeyLoad, KeyUsage, Limiter, Networks, Outcome, Reservation, ResetError, Rules,
-        WaitLimits, Waiting, WaitingRoom, WaitingStats, WindowState, Woken,
+        WaitLimits, WaitHandle as Waiting, WaitQueues as WaitingRoom, WaitingStats, WindowState, WakeReason as Woken,
     };
-    pub use weir_core::gossip::Pulse;
-    pub use weir_core::lease::{Lead, Permit};
-    pub use weir_core::table::{CounterStats, Policy, RowRef, RowView, Short, TableFull};
+    pub use weir_core::gossip::Heartbeat as Pulse;
+    pub use weir_core::lease::{LeaseScope as Lead, Permit};
+    pub use weir_core::table::{CounterStats, Policy, RowRef, RowView, Shortfall as Short, TableFull};
     pub use weir_core::{
-        Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, FormText, HeaderSettings, HeaderStyle,
-        Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, Missing, Now, Overflow,
-        Period, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, Statuses,
-        SyncMode, UnixMillis, Who, Window, WindowLimit, Windows, without_parameter,
+        Algorithm, CompositeKey as Combination, CountBy, DenialResponse as DeniedAnswer, FailPolicy, FormEncoded as FormText, HeaderSettings, HeaderStyle,
+        Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, Limit, LimitKind, MissingPolicy as Missing, Now, OverflowPolicy as Overflow,
+        Period, RequestHits, RowKey, Rule, RuleError, RuleId, RuleOptions, RuleScope, RuleSet, StatusRange as Statuses,
+        SyncMode, UnixMillis, Selector as Who, Window, WindowLimit, Windows, without_parameter,
     };
 
     pub mod headers {
         pub use weir_core::decide::HeaderNames;
-        pub use weir_core::decide::headers::{FieldSink, X_WEIR_DENIED, apply, explanation, tell};
+        pub use weir_core::decide::headers::{HeaderSink as FieldSink, X_WEIR_DENIED, apply, explanation, write_headers as tell};
         pub use weir_core::{HeaderSettings, HeaderStyle};
     }
 
     pub mod significance {
-        pub use weir_core::Significance;
+        pub use weir_core::SendThresholds as Significance;
     }
 }
 
 #[doc(hidden)]
 pub mod path {
     pub use weir_config::request::path::{
-        EscapedSlashes, PathError, RequestPath, Written, below, normalize, rooted,
+        EscapedSlashes, PathError, RequestPath, RawPath as Written, join_base_path as below, normalize, with_leading_slash as rooted,
     };
 }
 
@@ -317,10 +317,10 @@ pub mod proxy {
         Preparation, Proxy, ProxyShared, RequestTracer, Successor, inspect_files,
     };
     pub use weir_proxy::{
-        AccessLog, Announced, CertificateReading, DenialReading, EndpointReading, FileFinding,
-        LATENCY_BUCKETS, OnDue, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
-        RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure, UpstreamReading,
-        WaitEnd,
+        AccessLog, FlushFuture as Announced, CertificateInfo as CertificateReading, DenialStats as DenialReading, EndpointStats as EndpointReading, FileFinding,
+        LATENCY_BUCKETS, GossipWaker as OnDue, ProxyMetrics, ProxySnapshot, RefusalReason, ReloadError, ReloadOutcome,
+        RouteStats as RouteReading, ServiceAddresses, TlsError, TransportFailure, UpstreamFailure, UpstreamStats as UpstreamReading,
+        WaitOutcome as WaitEnd,
     };
 
     pub mod client_ip {
@@ -329,17 +329,17 @@ pub mod proxy {
 
     pub mod http1 {
         pub use weir_proxy::http1::{
-            Decoder, Limits, Place, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead, Violation,
+            Decoder, Limits, FieldSpan as Place, FieldSpans as Places, RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, ParsedHead as TakenHead, Violation,
         };
     }
 
     pub mod proxy_protocol {
-        pub use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, Progress, ProxyHeaderError, parse};
+        pub use weir_proxy::proxy_protocol::{HEADER_BYTES_MAX, ParseStatus as Progress, ProxyHeaderError, parse};
     }
 
     pub mod strict {
         pub use weir_proxy::http1::{
-            Decoder, Limits, Place, Places, RequestScanner, ResponseScanner, Step, Stop, TakenHead, Violation,
+            Decoder, Limits, FieldSpan as Place, FieldSpans as Places, RequestScanner, ResponseScanner, ScanResult as Step, StopReason as Stop, ParsedHead as TakenHead, Violation,
         };
     }
 }
@@ -348,21 +348,21 @@ pub mod proxy {
 pub mod ratelimit {
     pub use crate::compat::ratelimit::{Clients, RatelimitService};
     pub use weir_ratelimit_service::{
-        Api, CheckRequest, IsReady, LEASE_WAIT_MAX, Malformed, NoClient, Outcome, RatelimitMetrics,
-        RatelimitSnapshot, identity_of,
+        Api, CheckRequest, ReadinessCheck as IsReady, LEASE_WAIT_MAX, CheckParseError as Malformed, ClientLookupError as NoClient, CallOutcome as Outcome, RatelimitMetrics,
+        RatelimitSnapshot, parse_identity as identity_of,
     };
 
     pub mod messages {
         pub use weir_ratelimit_service::messages::{
             Code, DescriptorStatus, Duration, Entry, HeaderValue, HealthCheckRequest, HealthCheckResponse,
-            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, Serving,
+            RateLimit, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, ServingStatus as Serving,
             UInt64Value, Unit,
         };
     }
 
     pub mod standalone {
         pub use weir_ratelimit_service::standalone::{
-            Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone, Tree, Update,
+            Environment, PeerList, Problem, Problems, Replica, Sockets, Standalone, Tree, ConfigUpdate as Update,
             parse_for_fuzzing,
         };
     }
@@ -370,15 +370,15 @@ pub mod ratelimit {
 
 #[doc(hidden)]
 pub mod replica {
-    pub use weir_core::replica::{Generation, IdError, NodeId, ReplicaId};
+    pub use weir_core::replica::{Generation, NodeIdError as IdError, NodeId, ReplicaId};
 }
 
 #[doc(hidden)]
 pub mod replication {
     pub use weir_core::bounded::TransferStats;
     pub use weir_core::gossip::{
-        AuditReading, Claim, Excess, ExcessTotal, FrameError, Kept, LinkHealth, LinkState, PeerStatus,
-        Replication, ReplicationConfig, ReplicationStats, TimeNotice, Transmit, WindowAudit, sort_kept,
+        AuditReport as AuditReading, LogClaim as Claim, KeyExcess as Excess, ExcessTotal, FrameError, StateSizes as Kept, LinkHealth, LinkState, PeerStatus,
+        Replication, ReplicationConfig, ReplicationStats, TimeNotice, Transmit, WindowAudit, sort_snapshot as sort_kept,
     };
     pub use weir_core::lease::LeaseHealth;
 
@@ -388,7 +388,7 @@ pub mod replication {
             Body, CONFIRMATION_BYTES_MAX, COUNT_MAX, Confirmation, ConfirmationFrame, Delta, DeltaRow,
             Digest, DigestEntry, FRAME_BYTES_MAX, FRAME_BYTES_SENT_MAX, FRAME_VERSION,
             FRAME_VERSION_CONFIRMATIONS, FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST,
-            FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval, Received, Transfer, TransferKind,
+            FRAME_VERSION_TOKENS as FRAME_VERSION_RIGHTS, Frame, GRANTS_MAX, Grant, Interval, ReceivedInterval as Received, Transfer, TransferKind,
             VERSION_MAX, Version, WINDOW_MILLIS_MAX, decode, decode_confirmations, delta_bytes, digest_bytes,
             encode, encode_as, encode_confirmations, entry_bytes, frame_bytes, grants_bytes, group_bytes,
             has_confirmations, has_leases, row_bytes, transfer_bytes,
@@ -410,7 +410,7 @@ pub mod sim {
 #[doc(hidden)]
 pub mod sockets {
     pub use weir_io::sockets::{
-        EXHAUSTED_PAUSE, bind, bind_shared, is_of_one_connection, is_of_this_machine, probe, probe_host,
+        EXHAUSTED_PAUSE, bind, bind_shared, is_connection_error as is_of_one_connection, is_local_exhaustion as is_of_this_machine, probe, probe_host,
         raise_descriptor_limit,
     };
 }

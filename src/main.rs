@@ -6,6 +6,6 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::tune();
-    let words: Vec<_> = std::env::args_os().collect();
-    weir_cli::main(&words)
+    let args: Vec<_> = std::env::args_os().collect();
+    weir_cli::main(&args)
 }

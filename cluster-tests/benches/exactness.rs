@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster_tests::cluster::builder::ClusterBuilder;
-use cluster_tests::gossip::proxy::Weather;
-use cluster_tests::{Answer, Burst, Client, Cluster, Node};
+use cluster_tests::gossip::proxy::Impairment;
+use cluster_tests::{HttpResponse, Burst, Client, Cluster, Node};
 use hyper::StatusCode;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -93,21 +93,21 @@ async fn main() {
 /// Starts nodes whose links have a round-trip time of `millis`, or are plain loopback.
 async fn start(builder: ClusterBuilder, nodes: usize, millis: u64) -> Cluster {
     let builder = builder.nodes(nodes).workers(1);
-    let mut cluster = if millis > 0 { builder.wired(1) } else { builder }.launch().await;
+    let mut cluster = if millis > 0 { builder.with_proxy(1) } else { builder }.launch().await;
     if millis > 0 {
         let distance = Duration::from_micros(500 * millis);
-        cluster.wire().set_weather(Weather {
-            distance,
-            ..Weather::default()
+        cluster.proxy().set_impairment(Impairment {
+            latency: distance,
+            ..Impairment::default()
         });
     }
-    cluster.formed().await;
+    cluster.await_formed().await;
     sleep(QUIET).await;
     cluster
 }
 
 /// Returns the latency that `percent` of the responses do not exceed, in milliseconds.
-fn percentile(answers: &[(Answer, Duration)], percent: usize) -> f64 {
+fn percentile(answers: &[(HttpResponse, Duration)], percent: usize) -> f64 {
     let mut times: Vec<_> = answers.iter().map(|(_, time)| *time).collect();
     times.sort_unstable();
     times[(times.len() * percent).div_ceil(100) - 1].as_secs_f64() * 1e3
@@ -145,13 +145,13 @@ async fn lone(nodes: usize, round_trip: u64) {
     let requests = cluster.metric("weir_lease_requests_total", "").await;
     for (at, node) in cluster.addresses().into_iter().enumerate() {
         let mut burst = Burst::connect(&[node], 1).await;
-        let before = cluster.wire().traffic().channels[0];
+        let before = cluster.proxy().stats().channels[0];
         answers.extend(
             burst
                 .flood(LONE_REQUESTS, |number| format!("lone-{at}-{number}"))
                 .await,
         );
-        frames += (cluster.wire().traffic().channels[0] - before) as f64;
+        frames += (cluster.proxy().stats().channels[0] - before) as f64;
         sleep(Duration::from_millis(300)).await;
     }
     let count = answers.len() as f64;
@@ -171,11 +171,11 @@ async fn outage() {
     let cluster = start(Cluster::with_limit(100), 6, 20).await;
     let mut burst = Burst::connect(&cluster.addresses(), 400).await;
     let site: Vec<_> = cluster.nodes[..3].iter().map(Node::gossip).collect();
-    cluster.wire().cut_off(&site);
+    cluster.proxy().partition(&site);
     let healed = Instant::now() + Duration::from_millis(1_500);
     burst.send("during").await;
     sleep_until(healed).await;
-    cluster.wire().cut_off(&[]);
+    cluster.proxy().partition(&[]);
     print!(
         "6 nodes, 20 ms, limit 100, outage of 1.5 s: admitted {} during it",
         cluster.upstream.count("during")

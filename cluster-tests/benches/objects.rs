@@ -53,7 +53,7 @@ async fn measure(routes: usize) {
     let mut cluster = builder.launch().await;
     let server = Server::start_at(address, None).await;
     furnish(&server, routes, cluster.upstream.address());
-    cluster.formed().await;
+    cluster.await_formed().await;
     let gateways: Vec<SocketAddr> = (0..NODES)
         .map(|node| (cluster.network().host(node).address(), 10_000).into())
         .collect();

@@ -12,11 +12,11 @@ use crate::http_client::fetch;
 /// # Errors
 /// No answer, another status than 200, or no JSON.
 pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
-    let answer = fetch(admin, path).await.map_err(|error| format!("{error:#}"))?;
-    if answer.status != StatusCode::OK {
-        return Err(format!("{path}: {}", answer.status));
+    let response = fetch(admin, path).await.map_err(|error| format!("{error:#}"))?;
+    if response.status != StatusCode::OK {
+        return Err(format!("{path}: {}", response.status));
     }
-    serde_json::from_slice(&answer.body).map_err(|error| format!("{path}: {error}"))
+    serde_json::from_slice(&response.body).map_err(|error| format!("{path}: {error}"))
 }
 
 /// The sum of all samples of the metric `name` whose labels contain `label` (such as `reason="cluster"`; empty for all).
@@ -25,10 +25,10 @@ pub async fn json(admin: SocketAddr, path: &str) -> Result<Value, String> {
 /// # Errors
 /// `/metrics` does not answer.
 pub async fn metric(admin: SocketAddr, name: &str, label: &str) -> Result<f64, String> {
-    let answer = fetch(admin, "/metrics")
+    let response = fetch(admin, "/metrics")
         .await
         .map_err(|error| format!("{error:#}"))?;
-    let text = String::from_utf8_lossy(&answer.body);
+    let text = String::from_utf8_lossy(&response.body);
     let samples = text.lines().filter_map(|line| {
         let (series, value) = line.rsplit_once(' ')?;
         let (metric, labels) = series.split_once('{').unwrap_or((series, ""));

@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 /// There is none; the message says how to build it.
 #[must_use]
 pub fn weir() -> PathBuf {
-    let path = std::env::var_os("WEIR_BIN").map_or_else(beside_this_test, PathBuf::from);
+    let path = std::env::var_os("WEIR_BIN").map_or_else(cargo_built_path, PathBuf::from);
     assert!(
         path.is_file(),
         "{} does not exist: run `cargo build --bin weir` first, or name the binary in WEIR_BIN",
@@ -51,7 +51,7 @@ pub async fn run_against(admin: SocketAddr, args: &[&str]) -> Output {
 }
 
 /// `target/PROFILE/weir`, seen from a test in `target/PROFILE/deps/`.
-fn beside_this_test() -> PathBuf {
+fn cargo_built_path() -> PathBuf {
     let mut path = std::env::current_exe().expect("a running test knows its own path");
     path.pop();
     path.pop();

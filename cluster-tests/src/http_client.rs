@@ -23,7 +23,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An answer, read to its end.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct HttpResponse {
     /// The status.
     pub status: StatusCode,
     /// All headers.
@@ -32,7 +32,7 @@ pub struct Answer {
     pub body: Bytes,
 }
 
-impl Answer {
+impl HttpResponse {
     /// The node that answered (`X-Weir-Node`).
     #[must_use]
     pub fn node(&self) -> Option<&str> {
@@ -61,7 +61,7 @@ impl Answer {
 ///
 /// # Errors
 /// The connection was refused, or broke before the whole response was read.
-pub async fn fetch(address: SocketAddr, path: &str) -> anyhow::Result<Answer> {
+pub async fn fetch(address: SocketAddr, path: &str) -> anyhow::Result<HttpResponse> {
     let exchange = async {
         let request = Request::get(path)
             .header(HOST, address.to_string())
@@ -83,9 +83,9 @@ pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<SendRequest<E
     Ok(sender)
 }
 
-pub(crate) async fn read(response: hyper::Response<hyper::body::Incoming>) -> anyhow::Result<Answer> {
+pub(crate) async fn read(response: hyper::Response<hyper::body::Incoming>) -> anyhow::Result<HttpResponse> {
     let (head, body) = response.into_parts();
-    Ok(Answer {
+    Ok(HttpResponse {
         status: head.status,
         headers: head.headers,
         body: body.collect().await.context("reading the body")?.to_bytes(),

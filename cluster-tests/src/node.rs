@@ -19,9 +19,9 @@ use crate::http_client::{ADMIN_TOKEN, fetch};
 use crate::{DEADLINE, admin, binary, wait_until};
 
 /// Ports of a node that has a host to itself.
-const LISTEN: u16 = 8000;
-const ADMIN: u16 = 8001;
-const GOSSIP: u16 = 7946;
+const LISTEN_PORT: u16 = 8000;
+const ADMIN_PORT: u16 = 8001;
+const GOSSIP_PORT: u16 = 7946;
 
 /// One node. It keeps its name, flags and addresses over its lives; dropping it kills the process.
 #[derive(Debug)]
@@ -34,13 +34,13 @@ pub struct Node {
     args: Vec<String>,
     environment: Vec<(String, String)>,
     /// What the command line begins with, where the node runs elsewhere than the test.
-    prefix: Vec<String>,
+    command_prefix: Vec<String>,
     /// It learns its name and its addresses as a pod does: from the environment and its configuration.
     is_pod: bool,
     /// Its configuration says where clients connect, and no flag.
-    listens_by_file: bool,
+    has_config_listener: bool,
     directory: PathBuf,
-    lives: u32,
+    incarnations: u32,
     process: Option<Child>,
 }
 
@@ -56,43 +56,43 @@ impl Node {
             advertised: gossip,
             args: Vec::new(),
             environment: Vec::new(),
-            prefix: Vec::new(),
+            command_prefix: Vec::new(),
             is_pod: false,
-            listens_by_file: false,
+            has_config_listener: false,
             directory: directory.to_owned(),
-            lives: 0,
+            incarnations: 0,
             process: None,
         }
     }
 
     /// Puts it on a host of its own, where no flag tells it who it is.
-    pub(crate) fn in_pod_on(mut self, host: &Host) -> Self {
+    pub(crate) fn in_pod(mut self, host: &Host) -> Self {
         let at = |port| SocketAddr::from((host.address(), port));
-        self.listen = at(LISTEN);
-        self.admin = at(ADMIN);
-        self.gossip = at(GOSSIP);
+        self.listen = at(LISTEN_PORT);
+        self.admin = at(ADMIN_PORT);
+        self.gossip = at(GOSSIP_PORT);
         self.advertised = self.gossip;
-        self.prefix = host.enter_command();
+        self.command_prefix = host.command_prefix();
         self.is_pod = true;
         self
     }
 
     /// Puts it on a host of its own.
     pub(crate) fn on_host(self, host: &Host) -> Self {
-        let mut node = self.in_pod_on(host);
+        let mut node = self.in_pod(host);
         node.is_pod = false;
         let beyond_loopback = ["--admin-token", ADMIN_TOKEN, "--insecure-gossip"];
         node.with_args(beyond_loopback.map(str::to_owned))
     }
 
     /// Leaves it to its configuration where clients connect.
-    pub(crate) fn listening_by_file(mut self) -> Self {
-        self.listens_by_file = true;
+    pub(crate) fn listen_from_config(mut self) -> Self {
+        self.has_config_listener = true;
         self
     }
 
     /// Lets peers reach it at `address`, which is somebody who passes on what arrives there.
-    pub(crate) fn advertising(mut self, address: SocketAddr) -> Self {
+    pub(crate) fn with_advertised(mut self, address: SocketAddr) -> Self {
         self.advertised = address;
         self
     }
@@ -150,15 +150,15 @@ impl Node {
     /// It runs already, or cannot be started.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} runs already", self.id);
-        self.lives += 1;
-        let log = File::create(self.log_path(self.lives)).expect("the log directory is writable");
+        self.incarnations += 1;
+        let log = File::create(self.log_path(self.incarnations)).expect("the log directory is writable");
         let weir = binary::weir();
         let weir = weir.to_str().expect("a plain path");
-        let mut command = self.prefix.iter().map(String::as_str).chain([weir]);
+        let mut command = self.command_prefix.iter().map(String::as_str).chain([weir]);
         let child = Command::new(command.next().expect("the binary at least"))
             .args(command)
             .arg("run")
-            .args(self.identity())
+            .args(self.identity_flags())
             .args(&self.args)
             // No setting of the machine that runs the test may reach the node.
             .env_clear()
@@ -172,7 +172,7 @@ impl Node {
     }
 
     /// The flags that say who and where it is.
-    fn identity(&self) -> Vec<String> {
+    fn identity_flags(&self) -> Vec<String> {
         if self.is_pod {
             return Vec::new();
         }
@@ -185,7 +185,7 @@ impl Node {
         ];
         let flags = flags
             .into_iter()
-            .filter(|(flag, _)| !(self.listens_by_file && *flag == "--listen"))
+            .filter(|(flag, _)| !(self.has_config_listener && *flag == "--listen"))
             .flat_map(|(flag, value)| [flag.to_owned(), value]);
         flags.collect()
     }
@@ -200,7 +200,7 @@ impl Node {
             .kill()
             .expect("a child that was not waited for can be killed");
         child.wait().expect("a killed child can be waited for");
-        clock::tidy_after(child.id());
+        clock::clean_up_faketime(child.id());
     }
 
     /// Asks the process to stop (SIGTERM), and returns at once.
@@ -249,7 +249,7 @@ impl Node {
     /// It does not run.
     #[must_use]
     pub fn process(&self) -> Process {
-        Process::of(self.process.as_ref().expect("the node runs"))
+        Process::from_child(self.process.as_ref().expect("the node runs"))
     }
 
     fn signal(&self, signal: Signal) {
@@ -262,7 +262,7 @@ impl Node {
     ///
     /// # Panics
     /// It was not started, or still runs after [`DEADLINE`].
-    pub async fn exited(&mut self) -> ExitStatus {
+    pub async fn await_exit(&mut self) -> ExitStatus {
         let what = format!("node {} ends", self.id);
         let mut child = self.process.take().expect("the node was started");
         let status = wait_until(&what, DEADLINE, async || match child.try_wait() {
@@ -290,16 +290,16 @@ impl Node {
     ///
     /// # Panics
     /// The process ends, or is not ready after [`DEADLINE`].
-    pub async fn ready(&mut self) {
+    pub async fn await_ready(&mut self) {
         let what = format!("node {} is ready", self.id);
         wait_until(&what, DEADLINE, async || {
             assert!(self.is_running(), "node {} ended:\n{}", self.id, self.log());
-            let answer = fetch(self.admin, "/readyz")
+            let response = fetch(self.admin, "/readyz")
                 .await
                 .map_err(|error| format!("{error:#}"))?;
-            match answer.status {
+            match response.status {
                 StatusCode::OK => Ok(()),
-                status => Err(format!("{status}: {}", String::from_utf8_lossy(&answer.body))),
+                status => Err(format!("{status}: {}", String::from_utf8_lossy(&response.body))),
             }
         })
         .await;
@@ -380,16 +380,16 @@ impl Node {
     #[must_use]
     pub fn log(&self) -> String {
         let mut all = String::new();
-        for life in 1..=self.lives {
-            let text = std::fs::read(self.log_path(life)).unwrap_or_default();
+        for incarnation in 1..=self.incarnations {
+            let text = std::fs::read(self.log_path(incarnation)).unwrap_or_default();
             let text = String::from_utf8_lossy(&text);
-            write!(all, "--- node {}, life {life}\n{text}", self.id).expect("writing to a string");
+            write!(all, "--- node {}, life {incarnation}\n{text}", self.id).expect("writing to a string");
         }
         all
     }
 
     /// Waits until the log contains `text`. A node writes it asynchronously.
-    pub async fn logged(&self, text: &str) {
+    pub async fn await_log(&self, text: &str) {
         wait_until(text, DEADLINE, async || {
             let log = self.log();
             log.contains(text).then_some(()).ok_or(log)
@@ -397,8 +397,8 @@ impl Node {
         .await;
     }
 
-    fn log_path(&self, life: u32) -> PathBuf {
-        self.directory.join(format!("{}.{life}.log", self.id))
+    fn log_path(&self, incarnation: u32) -> PathBuf {
+        self.directory.join(format!("{}.{incarnation}.log", self.id))
     }
 }
 
@@ -408,7 +408,7 @@ impl Drop for Node {
             // Both fail only if the process has ended already.
             let _ = child.kill();
             let _ = child.wait();
-            clock::tidy_after(child.id());
+            clock::clean_up_faketime(child.id());
         }
         if std::thread::panicking() {
             eprintln!("{}", self.log());

@@ -49,7 +49,7 @@ impl Arrivals {
 #[derive(Debug)]
 struct State {
     counts: Mutex<Counts>,
-    held: watch::Sender<bool>,
+    is_holding: watch::Sender<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ impl Upstream {
         let address = listener.local_addr().expect("a bound socket has an address");
         let state = Arc::new(State {
             counts: Mutex::default(),
-            held: watch::Sender::new(false),
+            is_holding: watch::Sender::new(false),
         });
         let server = tokio::spawn(serve(listener, Arc::clone(&state)));
         Self {
@@ -104,7 +104,7 @@ impl Upstream {
 
     /// Returns the most requests of the client `identity` that have waited for their response at once.
     #[must_use]
-    pub fn peak(&self, identity: &str) -> usize {
+    pub fn peak_concurrency(&self, identity: &str) -> usize {
         self.state
             .counts()
             .concurrent
@@ -126,12 +126,12 @@ impl Upstream {
 
     /// Holds every answer back until [`Upstream::release`].
     pub fn hold(&self) {
-        self.state.held.send_replace(true);
+        self.state.is_holding.send_replace(true);
     }
 
     /// Lets all answers go.
     pub fn release(&self) {
-        self.state.held.send_replace(false);
+        self.state.is_holding.send_replace(false);
     }
 }
 
@@ -175,13 +175,13 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
     // They end with the server, as those of a process do.
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
-        connections.spawn(connection(stream, Arc::clone(&state)));
+        connections.spawn(serve_connection(stream, Arc::clone(&state)));
         while connections.try_join_next().is_some() {}
     }
 }
 
-async fn connection(stream: TcpStream, state: Arc<State>) {
-    let service = service_fn(|request| answer(request, &state));
+async fn serve_connection(stream: TcpStream, state: Arc<State>) {
+    let service = service_fn(|request| respond(request, &state));
     // A gateway that was killed breaks its connections; that is what some scenarios are about.
     let _ = hyper::server::conn::http1::Builder::new()
         .serve_connection(TokioIo::new(stream), service)
@@ -189,7 +189,7 @@ async fn connection(stream: TcpStream, state: Arc<State>) {
         .await;
 }
 
-async fn answer(request: Request<Incoming>, state: &State) -> Result<Response<Full<Bytes>>, Infallible> {
+async fn respond(request: Request<Incoming>, state: &State) -> Result<Response<Full<Bytes>>, Infallible> {
     let client = request
         .headers()
         .get(CLIENT_HEADER)
@@ -205,7 +205,7 @@ async fn answer(request: Request<Incoming>, state: &State) -> Result<Response<Fu
         counts.waiting += 1;
     }
     // The sender lives in `state`, so the wait cannot fail.
-    let _ = state.held.subscribe().wait_for(|held| !held).await;
+    let _ = state.is_holding.subscribe().wait_for(|held| !held).await;
     state.counts().waiting -= 1;
     let delay = request.headers().get(DELAY_HEADER);
     if let Some(millis @ 1..) = delay.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()) {

@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// How often a condition is looked at.
-pub(crate) const POLL: Duration = Duration::from_millis(10);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Looks at `probe` until it holds, and gives what it found.
 ///
 /// # Panics
 /// `probe` still fails after `deadline`; the message says `what` was awaited and why it did not hold.
 pub async fn wait_until<T>(
-    what: &str,
+    description: &str,
     deadline: Duration,
     mut probe: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
@@ -24,8 +24,8 @@ pub async fn wait_until<T>(
     loop {
         match probe().await {
             Ok(found) => return found,
-            Err(why) if Instant::now() >= end => panic!("{what}: not within {deadline:?}: {why}"),
-            Err(_) => tokio::time::sleep(POLL).await,
+            Err(why) if Instant::now() >= end => panic!("{description}: not within {deadline:?}: {why}"),
+            Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
@@ -34,8 +34,8 @@ pub async fn wait_until<T>(
 ///
 /// # Panics
 /// `progress`, which counts `what`, has not changed for `deadline`.
-pub async fn while_rising<T>(
-    what: &str,
+pub async fn while_progressing<T>(
+    description: &str,
     deadline: Duration,
     progress: &AtomicUsize,
     work: impl Future<Output = T>,
@@ -48,7 +48,7 @@ pub async fn while_rising<T>(
         }
         assert!(
             progress.load(Relaxed) > before,
-            "{what}: stuck at {before} for {deadline:?}"
+            "{description}: stuck at {before} for {deadline:?}"
         );
     }
 }
@@ -65,6 +65,6 @@ mod tests {
             steps.fetch_add(1, Relaxed);
             std::future::pending::<()>().await;
         };
-        while_rising("steps", POLL, &steps, work).await;
+        while_progressing("steps", POLL_INTERVAL, &steps, work).await;
     }
 }

@@ -2,24 +2,24 @@
 
 use weir_core::RuleId;
 use weir_core::decide::Limiter;
-use weir_core::gossip::{AuditReading, Excess, ExcessTotal, WindowAudit};
+use weir_core::gossip::{AuditReport, KeyExcess, ExcessTotal, WindowAudit};
 use weir_node::periods_by_id;
 
 use super::metrics::{AuditedExcess, AuditedWindow};
 use super::views::{AuditView, ExcessView, WindowAuditView, rfc3339};
 
 /// `reading` with the names that the node knows.
-pub(super) fn view(reading: &AuditReading, limiter: &Limiter) -> AuditView {
-    let worst = |excess: &Excess, rule, period| worst(excess, rule, period, limiter);
+pub(super) fn view(snapshot: &AuditReport, limiter: &Limiter) -> AuditView {
+    let worst = |excess: &KeyExcess, rule, period| excess_view(excess, rule, period, limiter);
     AuditView {
-        windows: labeled(&reading.windows, limiter, |it| it.rule, window),
-        worst: labeled(&reading.worst, limiter, |it| it.rule, worst),
+        windows: with_labels(&snapshot.windows, limiter, |it| it.rule, window_view),
+        worst: with_labels(&snapshot.worst, limiter, |it| it.rule, worst),
     }
 }
 
 /// Its windows for a scrape: a sample for each rule and period.
 #[must_use]
-pub fn readings(reading: &AuditReading, limiter: &Limiter) -> Vec<AuditedWindow> {
+pub fn window_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedWindow> {
     let audited = |audit: &WindowAudit, rule, period| AuditedWindow {
         rule,
         period,
@@ -27,12 +27,12 @@ pub fn readings(reading: &AuditReading, limiter: &Limiter) -> Vec<AuditedWindow>
         admitted: audit.admitted,
         excess_ratio: excess_ratio(audit.most, audit.limit),
     };
-    labeled(&reading.windows, limiter, |it| it.rule, audited)
+    with_labels(&snapshot.windows, limiter, |it| it.rule, audited)
 }
 
 /// How much of its limit the fullest client of a rule had.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Fullest {
+pub struct PeakUsage {
     /// The rule.
     pub rule: String,
     /// Length of the window.
@@ -44,29 +44,29 @@ pub struct Fullest {
 /// The fullest client of each rule and period, in the newest window that is over.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a ratio, to a few digits")]
-pub fn fullest(reading: &AuditReading, limiter: &Limiter) -> Vec<Fullest> {
-    let fullest = |audit: &WindowAudit, rule, period| Fullest {
+pub fn peak_usage(snapshot: &AuditReport, limiter: &Limiter) -> Vec<PeakUsage> {
+    let convert = |audit: &WindowAudit, rule, period| PeakUsage {
         rule,
         period,
         ratio: audit.most as f64 / audit.limit.max(1) as f64,
     };
-    labeled(&reading.windows, limiter, |it| it.rule, fullest)
+    with_labels(&snapshot.windows, limiter, |it| it.rule, convert)
 }
 
 /// What went beyond the limits in all windows since the start, for a scrape: a sample for each rule, period and mode.
 #[must_use]
-pub fn totals(reading: &AuditReading, limiter: &Limiter) -> Vec<AuditedExcess> {
+pub fn excess_samples(snapshot: &AuditReport, limiter: &Limiter) -> Vec<AuditedExcess> {
     let audited = |total: &ExcessTotal, rule, period| AuditedExcess {
         rule,
         period,
         mode: total.mode,
         hits: total.excess,
     };
-    labeled(&reading.totals, limiter, |it| it.rule, audited)
+    with_labels(&snapshot.totals, limiter, |it| it.rule, audited)
 }
 
 /// Converts each of `items` with the name and the period of its rule. Items of rules that this node does not have are omitted.
-fn labeled<T, U>(
+fn with_labels<T, U>(
     items: &[T],
     limiter: &Limiter,
     id: fn(&T) -> RuleId,
@@ -81,7 +81,7 @@ fn labeled<T, U>(
     items.iter().filter_map(label).collect()
 }
 
-fn window(audit: &WindowAudit, rule: String, period: String) -> WindowAuditView {
+fn window_view(audit: &WindowAudit, rule: String, period: String) -> WindowAuditView {
     WindowAuditView {
         rule,
         period,
@@ -97,7 +97,7 @@ fn window(audit: &WindowAudit, rule: String, period: String) -> WindowAuditView 
     }
 }
 
-fn worst(excess: &Excess, rule: String, period: String, limiter: &Limiter) -> ExcessView {
+fn excess_view(excess: &KeyExcess, rule: String, period: String, limiter: &Limiter) -> ExcessView {
     ExcessView {
         rule,
         period,

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use weir_core::clients::{Answer, Question};
+use weir_core::clients::{PeerReply, SurveyQuery};
 use weir_core::decide::Limiter;
-use weir_core::gossip::AuditReading;
+use weir_core::gossip::AuditReport;
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
@@ -35,11 +35,11 @@ pub trait Node: Send + Sync + 'static {
     fn peers(&self) -> PeersView;
     /// The cluster, and what needs attention in it.
     fn status(&self) -> StatusView {
-        let insight = status::Insight {
+        let snapshot = status::StatusInputs {
             now: self.now(),
-            ..status::Insight::default()
+            ..status::StatusInputs::default()
         };
-        status::status(&self.peers(), &insight)
+        status::status(&self.peers(), &snapshot)
     }
     /// The mode in force.
     fn mode(&self) -> ModeView {
@@ -59,7 +59,7 @@ pub trait Node: Send + Sync + 'static {
         None
     }
     /// What windows that are over came to.
-    fn audit(&self) -> Arc<AuditReading>;
+    fn audit(&self) -> Arc<AuditReport>;
     /// The configuration in force, without secrets.
     fn config(&self) -> serde_json::Value;
     /// One reading of everything that is measured.
@@ -76,26 +76,26 @@ pub trait Node: Send + Sync + 'static {
     /// Changes the mode of the whole cluster.
     ///
     /// # Errors
-    /// [`Refused`]; nothing changed.
-    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, Refused>;
+    /// [`AdminError`]; nothing changed.
+    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError>;
     /// The rules in force, and where their windows come from.
     fn rules(&self) -> Vec<RuleView>;
     /// Changes the windows of a rule in the whole cluster.
     ///
     /// # Errors
-    /// [`Refused`]; nothing changed.
-    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, Refused>;
+    /// [`AdminError`]; nothing changed.
+    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, AdminError>;
     /// The same for a time: until `until` the change holds, and then the configuration does again.
     ///
     /// # Errors
-    /// [`Refused`]; nothing changed.
+    /// [`AdminError`]; nothing changed.
     async fn set_limits_until(
         &self,
         _rule: &str,
         _change: LimitsChange,
         _until: UnixMillis,
-    ) -> Result<RuleView, Refused> {
-        Err(Refused::Unavailable(
+    ) -> Result<RuleView, AdminError> {
+        Err(AdminError::Unavailable(
             "temporary limit changes are not supported".to_owned(),
         ))
     }
@@ -103,22 +103,22 @@ pub trait Node: Send + Sync + 'static {
     ///
     /// # Errors
     /// Why it would be refused.
-    fn windows_after(&self, _rule: &str, _change: LimitsChange) -> Result<Vec<WindowLimit>, Refused> {
-        Err(Refused::Unavailable(
+    fn windows_after(&self, _rule: &str, _change: LimitsChange) -> Result<Vec<WindowLimit>, AdminError> {
+        Err(AdminError::Unavailable(
             "previews of limit changes are not supported".to_owned(),
         ))
     }
     /// Lets a client start anew under a rule, on all nodes.
     ///
     /// # Errors
-    /// [`Refused`]; it keeps its counts.
-    async fn reset(&self, rule: &str, who: ResetRequest) -> Result<ResetView, Refused>;
+    /// [`AdminError`]; it keeps its counts.
+    async fn reset(&self, rule: &str, client: ResetRequest) -> Result<ResetView, AdminError>;
     /// Lifts the ban of a client under a rule, on all nodes.
     ///
     /// # Errors
-    /// [`Refused`]; the ban stays.
-    async fn unban(&self, _rule: &str, _who: ResetRequest) -> Result<UnbanView, Refused> {
-        Err(Refused::Unavailable("bans are not supported".to_owned()))
+    /// [`AdminError`]; the ban stays.
+    async fn unban(&self, _rule: &str, _client: ResetRequest) -> Result<UnbanView, AdminError> {
+        Err(AdminError::Unavailable("bans are not supported".to_owned()))
     }
     /// Who shares limits in bounded mode.
     ///
@@ -128,8 +128,8 @@ pub trait Node: Send + Sync + 'static {
     /// Declares that `node` is gone for good, and that its process has stopped.
     ///
     /// # Errors
-    /// [`Refused`]; nothing changed.
-    async fn forget(&self, node: NodeId) -> Result<ForgetView, Refused>;
+    /// [`AdminError`]; nothing changed.
+    async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError>;
 }
 
 /// What an operator wants of the windows of a rule.
@@ -145,7 +145,7 @@ pub enum LimitsChange {
 
 /// Why the node did not do what an operator asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum AdminError {
     /// It makes no sense, and what would.
     Invalid(String),
     /// There is nothing by that name, and what is missing.
@@ -160,35 +160,35 @@ pub enum Refused {
 #[async_trait]
 pub trait ClientAdmin: Send + Sync {
     /// Returns every key under which `rule` could count the client `name`.
-    fn keys_under(&self, rule: &Rule, name: &str) -> Vec<KeyHash>;
+    fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash>;
     /// Returns the key of the group that the consumer `name` counts as, if `rule` counts by group.
     fn group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash>;
     /// Returns the one key that `who` stands for under `rule`.
     ///
     /// # Errors
     /// It stands for none, or for several.
-    fn key_of(&self, rule: &Rule, who: &ResetRequest) -> Result<KeyHash, Refused>;
+    fn resolve_key(&self, rule: &Rule, client: &ResetRequest) -> Result<KeyHash, AdminError>;
     /// Returns the names that the configuration has for `keys`. Hashes all consumers.
     fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String>;
     /// Returns how the selectors of `rule` and its tiers treat the client `name`.
-    fn select(&self, rule: &Rule, name: &str) -> Selection;
+    fn select(&self, rule: &Rule, name: &str) -> TierSelection;
     /// Returns the `hits.by_route` of `rule`.
     fn route_costs(&self, rule: &Rule) -> Vec<(String, u64)>;
     /// Returns the names of the rules and tiers whose hits are millionths of a dollar.
     fn money_rules(&self) -> Vec<String>;
     /// Returns the reasons for which this node may lack the names of clients.
-    fn gaps(&self) -> Vec<String>;
+    fn name_warnings(&self) -> Vec<String>;
     /// Waits for the counts of the peers, and returns the gaps in those of `rule` in `windows`.
     async fn completeness(&self, rule: &Rule, windows: &[(Period, Window)]) -> Completeness;
     /// Writes the limits and bans of single clients to disk, if the node has snapshots.
     ///
     /// # Errors
-    /// [`Refused::Unavailable`].
-    async fn save_changes(&self) -> Result<(), Refused>;
+    /// [`AdminError::Unavailable`].
+    async fn save_changes(&self) -> Result<(), AdminError>;
     /// Returns this node's decisions.
     async fn traffic(&self) -> NodeTraffic;
     /// Puts `question` to all live peers. A peer that gave no answer has `None`.
-    async fn ask_peers(&self, question: Question) -> Vec<(ReplicaId, Option<Answer>)>;
+    async fn query_peers(&self, question: SurveyQuery) -> Vec<(ReplicaId, Option<PeerReply>)>;
 }
 
 /// The result of [`ClientAdmin::completeness`].
@@ -197,12 +197,12 @@ pub struct Completeness {
     /// The reasons for which the window of a period may lack hits.
     pub gaps: Vec<(Period, String)>,
     /// Warnings that do not make a report incomplete.
-    pub notes: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The result of [`ClientAdmin::select`].
 #[derive(Clone, Debug, Default)]
-pub struct Selection {
+pub struct TierSelection {
     /// The names of the tiers, or of the rule, that its requests can count under, by precedence. Empty if it is exempt.
     pub tiers: Vec<String>,
     /// Whether the model selects among them, so that the client uses several at once.
@@ -214,7 +214,7 @@ pub struct Selection {
 }
 
 /// Returns the interface for single clients.
-pub(crate) fn admin_of(node: &dyn Node) -> Result<&dyn ClientAdmin, Refused> {
-    let unsupported = || Refused::Unavailable("this node does not manage single clients".to_owned());
+pub(crate) fn require_client_admin(node: &dyn Node) -> Result<&dyn ClientAdmin, AdminError> {
+    let unsupported = || AdminError::Unavailable("this node does not manage single clients".to_owned());
     node.client_admin().ok_or_else(unsupported)
 }

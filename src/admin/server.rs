@@ -12,7 +12,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
 
 use crate::api::router::TIMEOUT;
 use crate::node::Node;
@@ -114,7 +114,7 @@ async fn accept_loop(
                         drop(slot);
                     });
                 }
-                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
                     // It goes on until something is closed, and is one thing to know.
                     if !std::mem::replace(&mut is_exhausted, true) {

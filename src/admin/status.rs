@@ -13,19 +13,19 @@ use weir_node::{AuditedLimit, ClusterState};
 use weir_telemetry::problem::{Finding, Problem};
 
 use super::metrics::Metrics;
-use super::troubles::Trouble;
+use super::troubles::LocalProblem;
 use super::views::{
     FindingView, NodeState, NodeStatusView, NodeView, PeersView, RuleView, StatusView, Urgency,
 };
 
-pub use weir_telemetry::problem::{lasting, listed};
+pub use weir_telemetry::problem::{format_duration, join_names};
 
 /// A certificate is reported this many seconds before it expires. The alert uses the same value.
-const CERTIFICATE_NOTICE: u64 = 14 * 86_400;
+const CERT_WARNING_SECS: u64 = 14 * 86_400;
 
 /// The knowledge of the queried node beyond [`PeersView`].
 #[derive(Clone, Debug, Default)]
-pub struct Insight {
+pub struct StatusInputs {
     /// Its current time.
     pub now: UnixMillis,
     /// Its configured sync mode.
@@ -37,7 +37,7 @@ pub struct Insight {
     /// For each node that has taken part in bounded mode, whether it still has a share.
     pub has_share: BTreeMap<(String, u64), bool>,
     /// The problems that nodes have published, by name and generation.
-    pub troubles: BTreeMap<(String, u64), Vec<Trouble>>,
+    pub troubles: BTreeMap<(String, u64), Vec<LocalProblem>>,
     /// The rules whose limits were overridden at runtime.
     pub changed_rules: Vec<RuleView>,
     /// Its metrics.
@@ -46,13 +46,13 @@ pub struct Insight {
 
 /// Returns the status of the cluster, with the problems that follow from `peers` and `insight`.
 #[must_use]
-pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
-    let published = insight.troubles.iter().map(|(node, troubles)| {
-        let problems = troubles.iter().filter_map(Trouble::to_problem);
+pub fn status(peers: &PeersView, inputs: &StatusInputs) -> StatusView {
+    let published = inputs.troubles.iter().map(|(node, troubles)| {
+        let problems = troubles.iter().filter_map(LocalProblem::to_problem);
         (node.clone(), problems.collect())
     });
-    let cluster = cluster_state(peers, insight).problems();
-    status_with(peers, insight, &cluster, &published.collect())
+    let cluster = cluster_state(peers, inputs).problems();
+    status_with(peers, inputs, &cluster, &published.collect())
 }
 
 /// Returns the status with the problems that a monitor has detected: those of the `cluster`, and the `local` ones of each node.
@@ -61,14 +61,14 @@ pub fn status(peers: &PeersView, insight: &Insight) -> StatusView {
 #[must_use]
 pub fn status_with(
     peers: &PeersView,
-    insight: &Insight,
+    inputs: &StatusInputs,
     cluster: &[Problem],
     local: &BTreeMap<Incarnation, Vec<Problem>>,
 ) -> StatusView {
     let this = &peers.this.node;
-    let mut nodes = vec![with_readiness(this, Some(peers.this.ready), insight)];
-    let others = peers::current(&this.incarnation(), &peers.peers, &insight.departed);
-    nodes.extend(others.iter().map(|node| with_readiness(node, None, insight)));
+    let mut nodes = vec![with_readiness(this, Some(peers.this.ready), inputs)];
+    let others = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
+    nodes.extend(others.iter().map(|node| with_readiness(node, None, inputs)));
     let live: Vec<_> = nodes
         .iter()
         .filter(|node| node.node.state != NodeState::Dead)
@@ -76,25 +76,25 @@ pub fn status_with(
 
     let mut findings: Vec<_> = live.iter().filter_map(|node| not_ready(node)).collect();
     findings.extend(cluster.iter().map(|problem| problem.finding(&this.node_id)));
-    findings.extend(grouped(&live, local));
+    findings.extend(node_findings(&live, local));
     findings.extend(mixed_versions(&live));
-    findings.extend(overridden_mode(this.mode, insight));
-    findings.extend(unhealthy_upstreams(&insight.metrics));
-    findings.extend(expiring_certificates(insight));
-    findings.extend(overridden_limits(&insight.changed_rules));
+    findings.extend(overridden_mode(this.mode, inputs));
+    findings.extend(unhealthy_upstreams(&inputs.metrics));
+    findings.extend(expiring_certificates(inputs));
+    findings.extend(overridden_limits(&inputs.changed_rules));
     findings.sort_by_key(|finding| Reverse(finding.urgency));
     StatusView {
         node_id: this.node_id.clone(),
         urgency: findings.first().map_or(Urgency::None, |finding| finding.urgency),
         findings: findings.into_iter().map(FindingView::from).collect(),
         mode: this.mode,
-        mode_configured: overridden(this.mode, insight),
+        mode_configured: mode_if_overridden(this.mode, inputs),
         nodes,
     }
 }
 
-fn cluster_state(peers: &PeersView, insight: &Insight) -> ClusterState {
-    let (this, metrics) = (&peers.this.node, &insight.metrics);
+fn cluster_state(peers: &PeersView, inputs: &StatusInputs) -> ClusterState {
+    let (this, metrics) = (&peers.this.node, &inputs.metrics);
     let unresolved = peers
         .names
         .iter()
@@ -107,8 +107,8 @@ fn cluster_state(peers: &PeersView, insight: &Insight) -> ClusterState {
     });
     let mut state = ClusterState::default();
     state.mode = this.mode;
-    state.peers = peers::current(&this.incarnation(), &peers.peers, &insight.departed);
-    state.has_share.clone_from(&insight.has_share);
+    state.peers = peers::current(&this.incarnation(), &peers.peers, &inputs.departed);
+    state.has_share.clone_from(&inputs.has_share);
     state.is_alone = metrics.discovery.addresses > 1 && metrics.peers_live == 0;
     state.unresolved = unresolved.collect();
     (state.members, state.members_missing) = (metrics.roster.members, metrics.roster.members_missing);
@@ -116,8 +116,8 @@ fn cluster_state(peers: &PeersView, insight: &Insight) -> ClusterState {
     state
 }
 
-fn with_readiness(node: &NodeView, ready: Option<bool>, insight: &Insight) -> NodeStatusView {
-    let missing = insight.missing.get(&node.incarnation());
+fn with_readiness(node: &NodeView, ready: Option<bool>, inputs: &StatusInputs) -> NodeStatusView {
+    let missing = inputs.missing.get(&node.incarnation());
     NodeStatusView {
         node: node.clone(),
         ready: match node.state {
@@ -128,8 +128,8 @@ fn with_readiness(node: &NodeView, ready: Option<bool>, insight: &Insight) -> No
     }
 }
 
-fn overridden(mode: Option<SyncMode>, insight: &Insight) -> Option<SyncMode> {
-    insight
+fn mode_if_overridden(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<SyncMode> {
+    inputs
         .mode_configured
         .filter(|configured| mode.is_some_and(|mode| mode != *configured))
 }
@@ -155,7 +155,7 @@ fn not_ready(node: &NodeStatusView) -> Option<Finding> {
 }
 
 /// Returns one finding for each problem, which names all nodes that have it.
-fn grouped(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<Problem>>) -> Vec<Finding> {
+fn node_findings(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<Problem>>) -> Vec<Finding> {
     let mut affected: BTreeMap<&Problem, Vec<String>> = BTreeMap::new();
     for NodeStatusView { node, .. } in live {
         for problem in problems.get(&node.incarnation()).into_iter().flatten() {
@@ -164,7 +164,7 @@ fn grouped(live: &[&NodeStatusView], problems: &BTreeMap<Incarnation, Vec<Proble
     }
     let findings = affected
         .into_iter()
-        .map(|(problem, nodes)| problem.finding(&listed(nodes.into_iter())));
+        .map(|(problem, nodes)| problem.finding(&join_names(nodes.into_iter())));
     findings.collect()
 }
 
@@ -177,7 +177,7 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
     }
     let groups = versions
         .into_iter()
-        .map(|(version, nodes)| format!("{version} on {}", listed(nodes.into_iter())));
+        .map(|(version, nodes)| format!("{version} on {}", join_names(nodes.into_iter())));
     let groups: Vec<_> = groups.collect();
     (groups.len() > 1).then(|| {
         Finding::new(
@@ -189,8 +189,8 @@ fn mixed_versions(live: &[&NodeStatusView]) -> Option<Finding> {
     })
 }
 
-fn overridden_mode(mode: Option<SyncMode>, insight: &Insight) -> Option<Finding> {
-    let (mode, configured) = mode.zip(overridden(mode, insight))?;
+fn overridden_mode(mode: Option<SyncMode>, inputs: &StatusInputs) -> Option<Finding> {
+    let (mode, configured) = mode.zip(mode_if_overridden(mode, inputs))?;
     Some(Finding::new(
         Urgency::Soon,
         "mode-overridden",
@@ -216,12 +216,12 @@ fn unhealthy_upstreams(metrics: &Metrics) -> impl Iterator<Item = Finding> {
         })
 }
 
-fn expiring_certificates(insight: &Insight) -> impl Iterator<Item = Finding> {
-    let now = insight.now.0 / 1000;
-    let certificates = insight.metrics.certificate_ends.iter();
-    let expiring = certificates.filter(move |(_, end)| *end < now.saturating_add(CERTIFICATE_NOTICE));
+fn expiring_certificates(inputs: &StatusInputs) -> impl Iterator<Item = Finding> {
+    let now = inputs.now.0 / 1000;
+    let certificates = inputs.metrics.certificate_ends.iter();
+    let expiring = certificates.filter(move |(_, end)| *end < now.saturating_add(CERT_WARNING_SECS));
     expiring.map(move |(file, end)| {
-        let left = lasting(Duration::from_secs(end.saturating_sub(now)));
+        let left = format_duration(Duration::from_secs(end.saturating_sub(now)));
         let (urgency, problem) = match *end > now {
             true => (Urgency::Soon, format!("certificate {file} expires in {left}")),
             false => (
@@ -255,14 +255,14 @@ fn overridden_limits(changed: &[RuleView]) -> Option<Finding> {
         }
         false => "copy permanent changes into the configuration, then run `weir limits unset RULE`",
     };
-    let problem = format!("limits overridden at runtime: {}", listed(changes));
+    let problem = format!("limits overridden at runtime: {}", join_names(changes));
     Some(Finding::new(Urgency::Note, "limits-changed", problem, remedy))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::UpstreamReading;
+    use crate::metrics::UpstreamStats;
     use crate::views::SelfView;
 
     fn node(name: &str, state: NodeState) -> NodeView {
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_cluster_where_all_is_well_has_nothing_to_tell() {
-        let status = status(&cluster(vec![node("b", NodeState::Live)]), &Insight::default());
+        let status = status(&cluster(vec![node("b", NodeState::Live)]), &StatusInputs::default());
         assert_eq!((status.urgency, status.findings), (Urgency::None, Vec::new()));
         // A node that does not say whether it is ready, as the first release, is no reason to look.
         assert_eq!(status.nodes[1].ready, None);
@@ -315,7 +315,7 @@ mod tests {
     #[test]
     fn a_silent_node_presses_unless_it_said_goodbye_or_runs_again() {
         let silent = cluster(vec![node("b", NodeState::Dead)]);
-        let told = status(&silent, &Insight::default());
+        let told = status(&silent, &StatusInputs::default());
         assert_eq!((told.urgency, codes(&told)), (Urgency::Now, vec!["node-silent"]));
         assert!(
             told.findings[0]
@@ -323,9 +323,9 @@ mod tests {
                 .contains("b has been unreachable for 65 s"),
             "{told:?}"
         );
-        let left = Insight {
+        let left = StatusInputs {
             departed: vec![("b".to_owned(), 1)],
-            ..Insight::default()
+            ..StatusInputs::default()
         };
         assert_eq!(status(&silent, &left).nodes.len(), 1);
         let back = NodeView {
@@ -334,7 +334,7 @@ mod tests {
         };
         let restarted = cluster(vec![back, node("b", NodeState::Dead)]);
         assert_eq!(
-            codes(&status(&restarted, &Insight::default())),
+            codes(&status(&restarted, &StatusInputs::default())),
             Vec::<&str>::new()
         );
     }
@@ -346,9 +346,9 @@ mod tests {
             let has_share = [(("b".to_owned(), 1), has_share)].into();
             status(
                 &silent,
-                &Insight {
+                &StatusInputs {
                     has_share,
-                    ..Insight::default()
+                    ..StatusInputs::default()
                 },
             )
         });
@@ -376,7 +376,7 @@ mod tests {
             "name": "login", "by": "ip", "mode": "gossip", "windows": ["9/minute"], "source": "live", "until": "T",
             "unaware": [],
         });
-        let insight = Insight {
+        let inputs = StatusInputs {
             now: UnixMillis(1_000_000),
             mode_configured: Some(SyncMode::Bounded),
             missing: [(("b".to_owned(), 1), vec!["learning".to_owned()])].into(),
@@ -385,15 +385,15 @@ mod tests {
             troubles: BTreeMap::new(),
             changed_rules: vec![serde_json::from_value(changed).unwrap()],
             metrics: Metrics {
-                upstreams: vec![UpstreamReading {
+                upstreams: vec![UpstreamStats {
                     panic: true,
-                    ..UpstreamReading::default()
+                    ..UpstreamStats::default()
                 }],
                 certificate_ends: vec![("old.pem".to_owned(), 999), ("new.pem".to_owned(), 10_000_000)],
                 ..Metrics::default()
             },
         };
-        let status = status(&cluster(vec![peer]), &insight);
+        let status = status(&cluster(vec![peer]), &inputs);
         assert_eq!(
             codes(&status),
             [

@@ -6,7 +6,7 @@ use weir_telemetry::problem::{self, Degradation, Problem};
 /// A problem that only its node can see.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
-pub enum Trouble {
+pub enum LocalProblem {
     /// The configuration that it read last is not in force.
     ReloadRefused {
         /// The first error.
@@ -58,12 +58,12 @@ pub enum Trouble {
     },
 }
 
-impl Trouble {
+impl LocalProblem {
     /// Encodes the first of `troubles` for the peers.
     #[must_use]
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
-    pub fn to_text(troubles: Vec<Self>) -> String {
-        problem::encode(&troubles)
+    pub fn to_text(problems: Vec<Self>) -> String {
+        problem::encode(&problems)
     }
 
     /// Decodes the entries of `text` that this type can represent.
@@ -86,29 +86,29 @@ mod tests {
     fn every_trouble_is_a_problem_with_the_same_json() {
         let (name, why, rules) = (|| "name".to_owned(), || "why".to_owned(), || "a, b".to_owned());
         for trouble in [
-            Trouble::ReloadRefused { why: why() },
-            Trouble::CertificateRefused,
-            Trouble::PolicyNotEnforced {
+            LocalProblem::ReloadRefused { why: why() },
+            LocalProblem::CertificateRefused,
+            LocalProblem::PolicyNotEnforced {
                 name: name(),
                 why: why(),
             },
-            Trouble::KubernetesForbidden { name: name() },
-            Trouble::UpstreamFails {
+            LocalProblem::KubernetesForbidden { name: name() },
+            LocalProblem::UpstreamFails {
                 name: name(),
                 why: why(),
             },
-            Trouble::BurstProtectionDegraded {
+            LocalProblem::BurstProtectionDegraded {
                 reason: Degradation::Timeouts,
                 peers: name(),
             },
-            Trouble::BansDropped,
-            Trouble::KeysOverflow { rules: rules() },
-            Trouble::BucketsDropped,
-            Trouble::MemoryPressure,
-            Trouble::ConcurrencyNotEnforced { rules: rules() },
+            LocalProblem::BansDropped,
+            LocalProblem::KeysOverflow { rules: rules() },
+            LocalProblem::BucketsDropped,
+            LocalProblem::MemoryPressure,
+            LocalProblem::ConcurrencyNotEnforced { rules: rules() },
         ] {
             let published = problem::encode(&[trouble.to_problem().unwrap(), Problem::TooManyMembers]);
-            assert_eq!(Trouble::from_text(&published), [trouble]);
+            assert_eq!(LocalProblem::from_text(&published), [trouble]);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::credential::Credential;
 use crate::jwt::claims::RequiredClaim;
-use crate::jwt::jwks::{FetchOptions, KeysUrl};
+use crate::jwt::jwks::{FetchOptions, JwksUrl};
 use crate::jwt::key::TokenKey;
 
 /// Somebody who uses an API, as an operator knows him.
@@ -30,7 +30,7 @@ pub struct Issuer {
     /// Any of these has signed them.
     pub keys: Vec<TokenKey>,
     /// Or any of those that are published here.
-    pub published: Option<KeysUrl>,
+    pub published: Option<JwksUrl>,
     /// By this algorithm, if by one only.
     pub algorithm: Option<&'static str>,
     /// Whom the tokens have to be for, one of these; empty: anybody.

@@ -67,9 +67,9 @@ impl CredentialHash {
     }
 
     /// What credentials are sorted by. It says nothing of the rest.
-    pub(super) fn beginning(&self) -> u64 {
-        let beginning = self.0.first_chunk().expect("32 bytes hold 8");
-        u64::from_be_bytes(*beginning)
+    pub(super) fn prefix(&self) -> u64 {
+        let prefix = self.0.first_chunk().expect("32 bytes hold 8");
+        u64::from_be_bytes(*prefix)
     }
 }
 
@@ -91,21 +91,21 @@ impl fmt::Debug for CredentialHash {
 /// A text is no hash of a credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid credential hash")]
-pub struct NoHash;
+pub struct InvalidHash;
 
 impl FromStr for CredentialHash {
-    type Err = NoHash;
+    type Err = InvalidHash;
     /// Reads `sha256:` and 64 hexadecimal digits.
-    fn from_str(text: &str) -> Result<Self, NoHash> {
-        let digits = text.strip_prefix("sha256:").ok_or(NoHash)?;
+    fn from_str(text: &str) -> Result<Self, InvalidHash> {
+        let digits = text.strip_prefix("sha256:").ok_or(InvalidHash)?;
         let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
         if digits.len() != 64 || !is_hex {
-            return Err(NoHash);
+            return Err(InvalidHash);
         }
         let mut bytes = [0; 32];
         for (at, byte) in bytes.iter_mut().enumerate() {
-            let pair = digits.get(2 * at..2 * at + 2).ok_or(NoHash)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| NoHash)?;
+            let pair = digits.get(2 * at..2 * at + 2).ok_or(InvalidHash)?;
+            *byte = u8::from_str_radix(pair, 16).map_err(|_| InvalidHash)?;
         }
         Ok(Self(bytes))
     }
@@ -113,7 +113,7 @@ impl FromStr for CredentialHash {
 
 /// A credential of a consumer.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct StoredCredential {
     /// The place of the consumer.
     pub(super) consumer: usize,
     pub(super) is_basic: bool,
@@ -123,14 +123,14 @@ pub(super) struct Held {
     pub(super) name: Option<Box<str>>,
 }
 
-impl Held {
+impl StoredCredential {
     /// Returns its name, or as much of a key's hash as tells it apart.
     pub(crate) fn identifier(&self) -> HeaderValue {
         let value = match &self.name {
             Some(name) => HeaderValue::from_str(name),
             None => {
-                let beginning = self.hash.beginning();
-                let digit = |at: usize| b"0123456789abcdef"[((beginning >> (60 - 4 * at)) & 0xf) as usize];
+                let prefix = self.hash.prefix();
+                let digit = |at: usize| b"0123456789abcdef"[((prefix >> (60 - 4 * at)) & 0xf) as usize];
                 HeaderValue::from_bytes(&std::array::from_fn::<_, 16, _>(digit))
             }
         };
@@ -159,7 +159,7 @@ mod tests {
             "sha256:é",
             &text.replace("3d", "3g"),
         ] {
-            assert_eq!(wrong.parse::<CredentialHash>(), Err(NoHash), "{wrong}");
+            assert_eq!(wrong.parse::<CredentialHash>(), Err(InvalidHash), "{wrong}");
         }
     }
 }

@@ -8,10 +8,10 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName};
 use thiserror::Error;
-use weir_rules::{FormText, without_parameter};
+use weir_rules::{FormEncoded, without_parameter};
 
 use super::credential::{CREDENTIAL_BYTES_MAX, CredentialHash};
-use crate::jwt::location::TokenPlace;
+use crate::jwt::location::TokenLocation;
 
 /// Some clients leave out the padding.
 pub(super) const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -29,7 +29,7 @@ pub(super) const BASE64_URL: GeneralPurpose = GeneralPurpose::new(
 
 /// Where a request may have its credential.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Source {
+pub enum CredentialSource {
     /// An API key in this header.
     Header(HeaderName),
     /// An API key in this parameter of the query, by its decoded name.
@@ -39,12 +39,12 @@ pub enum Source {
     /// A username and a password as `Authorization: Basic …` (RFC 7617).
     Basic,
     /// A signed token (RFC 7519).
-    Token(TokenPlace),
+    Token(TokenLocation),
 }
 
 /// What a request has in one place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Presented {
+pub enum FoundCredential {
     /// Nothing.
     Nothing,
     /// Two credentials, or one that is too long or garbled.
@@ -55,37 +55,37 @@ pub enum Presented {
     Basic(CredentialHash),
 }
 
-impl Source {
+impl CredentialSource {
     /// What a request with these `headers` and this `query` has here. Of a token there is no hash: it is no credential, but
     /// says one.
     #[must_use]
-    pub fn presented(&self, headers: &HeaderMap, query: &str) -> Presented {
+    pub fn presented(&self, headers: &HeaderMap, query: &str) -> FoundCredential {
         match self {
-            Self::Header(name) => match only(headers, name) {
-                Ok(Some(key)) => key_of(key),
-                Ok(None) => Presented::Nothing,
-                Err(Twice) => Presented::Unusable,
+            Self::Header(name) => match single_header(headers, name) {
+                Ok(Some(key)) => parse_key(key),
+                Ok(None) => FoundCredential::Nothing,
+                Err(DuplicateHeader) => FoundCredential::Unusable,
             },
-            Self::Query(name) => match FormText::parameter(query, name) {
-                None => Presented::Nothing,
+            Self::Query(name) => match FormEncoded::parameter(query, name) {
+                None => FoundCredential::Nothing,
                 Some(text) => {
                     let key: Vec<u8> = text.bytes().take(CREDENTIAL_BYTES_MAX + 1).collect();
-                    key_of(&key)
+                    parse_key(&key)
                 }
             },
-            Self::Bearer => authorization(headers, b"bearer", key_of),
-            Self::Basic => authorization(headers, b"basic", password_of),
-            Self::Token(_) => Presented::Nothing,
+            Self::Bearer => authorization(headers, b"bearer", parse_key),
+            Self::Basic => authorization(headers, b"basic", parse_password),
+            Self::Token(_) => FoundCredential::Nothing,
         }
     }
 
-    /// Takes the credential out of what goes upstream. That of a query is taken out of [`Source::hidden_in`].
+    /// Takes the credential out of what goes upstream. That of a query is taken out of [`CredentialSource::hidden_in`].
     pub fn hide(&self, headers: &mut HeaderMap) {
         match self {
             Self::Header(name) => drop(headers.remove(name)),
             Self::Query(_) => {}
             Self::Bearer | Self::Basic => drop(headers.remove(AUTHORIZATION)),
-            Self::Token(place) => place.hide(headers),
+            Self::Token(location) => location.strip(headers),
         }
     }
 
@@ -93,14 +93,14 @@ impl Source {
     #[must_use]
     pub fn hidden_in(&self, query: &str) -> Option<String> {
         let name = self.parameter()?;
-        FormText::parameter(query, name).map(|_| without_parameter(query, name))
+        FormEncoded::parameter(query, name).map(|_| without_parameter(query, name))
     }
 
     /// The parameter of the query that it stands in, if it stands there.
     #[must_use]
     pub fn parameter(&self) -> Option<&str> {
         match self {
-            Self::Query(name) | Self::Token(TokenPlace::Query(name)) => Some(name),
+            Self::Query(name) | Self::Token(TokenLocation::Query(name)) => Some(name),
             _ => None,
         }
     }
@@ -116,25 +116,25 @@ impl Source {
     }
 }
 
-pub(super) struct Twice;
+pub(super) struct DuplicateHeader;
 
 /// The value of a field that may be there once. Of two, servers behind this one could believe the other.
-pub(super) fn only<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Result<Option<&'h [u8]>, Twice> {
+pub(super) fn single_header<'h>(headers: &'h HeaderMap, name: &HeaderName) -> Result<Option<&'h [u8]>, DuplicateHeader> {
     let mut lines = headers.get_all(name).iter();
     match (lines.next(), lines.next()) {
-        (_, Some(_)) => Err(Twice),
+        (_, Some(_)) => Err(DuplicateHeader),
         (first, None) => Ok(first.map(|value| value.as_bytes())),
     }
 }
 
 /// What follows `scheme`, in any case (RFC 9110 §11.1), by way of `read`.
-fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> Presented) -> Presented {
-    let value = match only(headers, &AUTHORIZATION) {
+fn authorization(headers: &HeaderMap, scheme: &[u8], read: impl Fn(&[u8]) -> FoundCredential) -> FoundCredential {
+    let value = match single_header(headers, &AUTHORIZATION) {
         Ok(Some(value)) => value,
-        Ok(None) => return Presented::Nothing,
-        Err(Twice) => return Presented::Unusable,
+        Ok(None) => return FoundCredential::Nothing,
+        Err(DuplicateHeader) => return FoundCredential::Unusable,
     };
-    after_scheme(value, scheme).map_or(Presented::Nothing, read)
+    after_scheme(value, scheme).map_or(FoundCredential::Nothing, read)
 }
 
 /// What stands behind `scheme` in `value`, if it begins with that.
@@ -145,34 +145,34 @@ pub(super) fn after_scheme<'v>(value: &'v [u8], scheme: &[u8]) -> Option<&'v [u8
     }
 }
 
-fn key_of(key: &[u8]) -> Presented {
+fn parse_key(key: &[u8]) -> FoundCredential {
     if (1..=CREDENTIAL_BYTES_MAX).contains(&key.len()) {
-        Presented::Key(CredentialHash::of_key(key))
+        FoundCredential::Key(CredentialHash::of_key(key))
     } else {
-        Presented::Unusable
+        FoundCredential::Unusable
     }
 }
 
-fn password_of(encoded: &[u8]) -> Presented {
+fn parse_password(encoded: &[u8]) -> FoundCredential {
     // Room for what is too long by a little, which is then found to be so.
     let mut decoded = [0; CREDENTIAL_BYTES_MAX + 4];
     match BASE64.decode_slice(encoded, &mut decoded) {
         Ok(length @ 1..=CREDENTIAL_BYTES_MAX) => {
             let pair = decoded.get(..length).unwrap_or_default();
-            Presented::Basic(CredentialHash::of_key(pair))
+            FoundCredential::Basic(CredentialHash::of_key(pair))
         }
-        _ => Presented::Unusable,
+        _ => FoundCredential::Unusable,
     }
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for CredentialSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Header(name) => write!(f, "header:{name}"),
             Self::Query(name) => write!(f, "query:{name}"),
             Self::Bearer => f.write_str("bearer"),
             Self::Basic => f.write_str("basic"),
-            Self::Token(place) => write!(f, "{place}"),
+            Self::Token(location) => write!(f, "{location}"),
         }
     }
 }
@@ -182,21 +182,21 @@ impl fmt::Display for Source {
 #[error(
     "expected `header:NAME`, `query:NAME`, `bearer`, `basic`, `jwt`, `jwt:header:NAME`, `jwt:cookie:NAME` or `jwt:query:NAME`"
 )]
-pub struct NoSource;
+pub struct InvalidSource;
 
-impl FromStr for Source {
-    type Err = NoSource;
+impl FromStr for CredentialSource {
+    type Err = InvalidSource;
     /// Reads `header:NAME`, `query:NAME`, `bearer`, `basic` and, for tokens, `jwt` with or without a place.
-    fn from_str(text: &str) -> Result<Self, NoSource> {
+    fn from_str(text: &str) -> Result<Self, InvalidSource> {
         if let Some(rest) = text.strip_prefix("jwt") {
-            return TokenPlace::read(rest).map(Self::Token).ok_or(NoSource);
+            return TokenLocation::parse(rest).map(Self::Token).ok_or(InvalidSource);
         }
         match text.split_once(':') {
-            Some(("header", name)) => name.parse().map(Self::Header).map_err(|_| NoSource),
+            Some(("header", name)) => name.parse().map(Self::Header).map_err(|_| InvalidSource),
             Some(("query", name)) if !name.is_empty() => Ok(Self::Query(name.to_owned())),
             None if text == "bearer" => Ok(Self::Bearer),
             None if text == "basic" => Ok(Self::Basic),
-            _ => Err(NoSource),
+            _ => Err(InvalidSource),
         }
     }
 }
@@ -207,34 +207,34 @@ mod tests {
 
     #[test]
     fn what_is_too_long_or_garbled_is_no_credential_and_is_not_hashed() {
-        let presented = |source: Source, name: &'static str, value: &str| {
+        let presented = |source: CredentialSource, name: &'static str, value: &str| {
             let headers = HeaderMap::from_iter([(HeaderName::from_static(name), value.parse().unwrap())]);
             source.presented(&headers, "")
         };
         let key = |length: usize| {
             presented(
-                Source::Bearer,
+                CredentialSource::Bearer,
                 "authorization",
                 &format!("Bearer {}", "k".repeat(length)),
             )
         };
-        assert!(matches!(key(CREDENTIAL_BYTES_MAX), Presented::Key(_)));
-        assert_eq!(key(CREDENTIAL_BYTES_MAX + 1), Presented::Unusable);
+        assert!(matches!(key(CREDENTIAL_BYTES_MAX), FoundCredential::Key(_)));
+        assert_eq!(key(CREDENTIAL_BYTES_MAX + 1), FoundCredential::Unusable);
         let basic = |length: usize| {
             let encoded = BASE64.encode("p".repeat(length));
-            presented(Source::Basic, "authorization", &format!("Basic {encoded}"))
+            presented(CredentialSource::Basic, "authorization", &format!("Basic {encoded}"))
         };
-        assert!(matches!(basic(CREDENTIAL_BYTES_MAX), Presented::Basic(_)));
+        assert!(matches!(basic(CREDENTIAL_BYTES_MAX), FoundCredential::Basic(_)));
         for length in [0, CREDENTIAL_BYTES_MAX + 1, 9000] {
-            assert_eq!(basic(length), Presented::Unusable, "{length}");
+            assert_eq!(basic(length), FoundCredential::Unusable, "{length}");
         }
         assert_eq!(
-            presented(Source::Basic, "authorization", "Basic ???"),
-            Presented::Unusable
+            presented(CredentialSource::Basic, "authorization", "Basic ???"),
+            FoundCredential::Unusable
         );
         assert_eq!(
-            presented(Source::Basic, "authorization", "Basic"),
-            Presented::Nothing
+            presented(CredentialSource::Basic, "authorization", "Basic"),
+            FoundCredential::Nothing
         );
     }
 
@@ -248,10 +248,10 @@ mod tests {
             "jwt",
             "jwt:cookie:s",
         ] {
-            assert_eq!(text.parse::<Source>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<CredentialSource>().unwrap().to_string(), text);
         }
         for text in ["", "header:", "query:", "bearer:", "cookie:a", "Basic"] {
-            assert_eq!(text.parse::<Source>(), Err(NoSource), "{text}");
+            assert_eq!(text.parse::<CredentialSource>(), Err(InvalidSource), "{text}");
         }
     }
 }

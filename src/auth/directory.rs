@@ -11,14 +11,14 @@ use smallvec::SmallVec;
 use weir_rules::UnixMillis;
 
 use super::credential::{CredentialKind, KeyExpiries};
-use super::{Consumer, CredentialHash, Rejection, TokenRejection};
-use crate::credential::Held;
-use crate::credential_source::{Presented, Source};
+use super::{Consumer, CredentialHash, AuthRejection, TokenRejection};
+use crate::credential::StoredCredential;
+use crate::credential_source::{FoundCredential, CredentialSource};
 use crate::jwt::claims::Claims;
 use crate::jwt::issuers::Issuers;
-use crate::jwt::jwks::PublishedKeys;
-use crate::jwt::token::TokenTerms;
-use crate::rejection::Unproven;
+use crate::jwt::jwks::JwksCache;
+use crate::jwt::token::TokenPolicy;
+use crate::rejection::AuthFailure;
 
 const CONSUMER_ID: HeaderName = HeaderName::from_static("x-consumer-id");
 const CONSUMER_CUSTOM_ID: HeaderName = HeaderName::from_static("x-consumer-custom-id");
@@ -28,7 +28,7 @@ const CREDENTIAL_IDENTIFIER: HeaderName = HeaderName::from_static("x-credential-
 const ANONYMOUS_CONSUMER: HeaderName = HeaderName::from_static("x-anonymous-consumer");
 
 /// The header fields that tell upstreams whom a request is from, as Kong names them. Only Weir sets them.
-pub const FIELDS: [HeaderName; 6] = [
+pub const CONSUMER_HEADERS: [HeaderName; 6] = [
     ANONYMOUS_CONSUMER,
     CONSUMER_CUSTOM_ID,
     CONSUMER_GROUPS,
@@ -39,19 +39,19 @@ pub const FIELDS: [HeaderName; 6] = [
 
 /// All consumers.
 #[derive(Debug, Default)]
-pub struct Directory {
-    consumers: Box<[Known]>,
+pub struct ConsumerIndex {
+    consumers: Box<[ConsumerEntry]>,
     /// Their places in the order of their names.
     by_name: Box<[usize]>,
     groups: Box<[String]>,
     /// By the beginning of their hashes.
-    credentials: Box<[Held]>,
+    credentials: Box<[StoredCredential]>,
     issuers: Issuers,
 }
 
 /// A consumer, as requests need it.
 #[derive(Debug)]
-pub struct Known {
+pub struct ConsumerEntry {
     /// Its place in the configuration.
     pub place: usize,
     /// Its name.
@@ -59,30 +59,30 @@ pub struct Known {
     /// The places of its groups in the directory.
     pub groups: SmallVec<[usize; 4]>,
     /// Its id, custom id and groups for upstreams, one per line. Prepared header values would take several times the memory.
-    lines: Box<str>,
+    header_values: Box<str>,
 }
 
 /// Whom a request is from.
 #[derive(Clone, Debug)]
 pub struct Caller<'d> {
     /// The consumer.
-    pub consumer: &'d Known,
-    held: Option<&'d Held>,
+    pub consumer: &'d ConsumerEntry,
+    stored: Option<&'d StoredCredential>,
     claims: Option<Rc<Claims>>,
 }
 
 /// What a request has to prove itself by.
 #[derive(Clone, Copy, Debug)]
-pub struct Presentation<'r> {
+pub struct AuthRequest<'r> {
     /// Its header fields.
     pub headers: &'r HeaderMap,
     /// Its query, without the question mark; may be empty.
     pub query: &'r str,
     /// What tokens have to say, and the time; without it they prove nothing.
-    pub tokens: Option<(&'r TokenTerms, UnixMillis)>,
+    pub tokens: Option<(&'r TokenPolicy, UnixMillis)>,
 }
 
-impl Directory {
+impl ConsumerIndex {
     /// The directory of `consumers`, whose names and credentials are unique.
     #[must_use]
     pub fn new(consumers: &[Consumer]) -> Self {
@@ -98,16 +98,16 @@ impl Directory {
         groups.extend(consumers.iter().flat_map(|one| &one.groups));
         let groups: Box<[String]> = groups.into_iter().cloned().collect();
         let group = |name: &String| groups.binary_search(name).ok();
-        let known = |(place, consumer): (usize, &Consumer)| Known {
-            place,
+        let known = |(index, consumer): (usize, &Consumer)| ConsumerEntry {
+            place: index,
             name: consumer.name.clone(),
             groups: consumer.groups.iter().filter_map(group).collect(),
-            lines: lines(consumer),
+            header_values: header_values(consumer),
         };
         let mut credentials = Vec::with_capacity(consumers.iter().map(|one| one.credentials.len()).sum());
-        for (place, consumer) in consumers.iter().enumerate() {
-            credentials.extend(consumer.credentials.iter().map(|credential| Held {
-                consumer: place,
+        for (index, consumer) in consumers.iter().enumerate() {
+            credentials.extend(consumer.credentials.iter().map(|credential| StoredCredential {
+                consumer: index,
                 is_basic: matches!(credential.kind, CredentialKind::Basic(_)),
                 hash: credential.hash,
                 expires: expiries.get(&credential.hash).copied(),
@@ -117,8 +117,8 @@ impl Directory {
                 },
             }));
         }
-        credentials.sort_unstable_by_key(|held| held.hash.beginning());
-        let name = |place: &usize| consumers.get(*place).map(|consumer| consumer.name.as_str());
+        credentials.sort_unstable_by_key(|stored| stored.hash.prefix());
+        let name = |index: &usize| consumers.get(*index).map(|consumer| consumer.name.as_str());
         let mut by_name: Box<[usize]> = (0..consumers.len()).collect();
         by_name.sort_unstable_by(|a, b| name(a).cmp(&name(b)));
         Self {
@@ -132,22 +132,22 @@ impl Directory {
 
     /// The keys that issuers publish, each URL once: somebody has to read them.
     #[must_use]
-    pub fn published(&self) -> Vec<Arc<PublishedKeys>> {
-        self.issuers.published()
+    pub fn published(&self) -> Vec<Arc<JwksCache>> {
+        self.issuers.jwks_caches()
     }
 
     /// Goes on with the published keys that `former` has read.
-    pub fn take_over(&mut self, former: &Self) {
-        self.issuers.take_over(&former.issuers);
+    pub fn take_over(&mut self, previous: &Self) {
+        self.issuers.reuse_caches(&previous.issuers);
     }
 
     /// The place of the consumer called `name`.
     #[must_use]
     pub fn consumer(&self, name: &str) -> Option<usize> {
-        let name_at = |place: &usize| self.consumers.get(*place).map(|known| known.name.as_str());
+        let name_at = |index: &usize| self.consumers.get(*index).map(|known| known.name.as_str());
         let found = self
             .by_name
-            .binary_search_by(|place| name_at(place).cmp(&Some(name)));
+            .binary_search_by(|index| name_at(index).cmp(&Some(name)));
         self.by_name.get(found.ok()?).copied()
     }
 
@@ -168,11 +168,11 @@ impl Directory {
 
     /// The consumer at `place`, as whom a request counts that proves nothing.
     #[must_use]
-    pub fn anonymous(&self, place: usize) -> Option<Caller<'_>> {
-        let consumer = self.consumers.get(place)?;
+    pub fn anonymous(&self, index: usize) -> Option<Caller<'_>> {
+        let consumer = self.consumers.get(index)?;
         Some(Caller {
             consumer,
-            held: None,
+            stored: None,
             claims: None,
         })
     }
@@ -183,16 +183,16 @@ impl Directory {
     /// What is wrong with its credentials.
     pub fn identify(
         &self,
-        sources: &[Source],
+        sources: &[CredentialSource],
         headers: &HeaderMap,
         query: &str,
-    ) -> Result<Caller<'_>, Unproven> {
-        let presentation = Presentation {
+    ) -> Result<Caller<'_>, AuthFailure> {
+        let request = AuthRequest {
             headers,
             query,
             tokens: None,
         };
-        self.prove(sources, presentation)
+        self.prove(sources, request)
     }
 
     /// Whom a request is from, by the first of `sources` in which it has something. A token that proves nothing may be for
@@ -200,7 +200,7 @@ impl Directory {
     ///
     /// # Errors
     /// What is wrong with its credentials.
-    pub fn prove(&self, sources: &[Source], request: Presentation<'_>) -> Result<Caller<'_>, Unproven> {
+    pub fn prove(&self, sources: &[CredentialSource], request: AuthRequest<'_>) -> Result<Caller<'_>, AuthFailure> {
         self.authenticate(sources, request)
             .map_err(|rejection| rejection.unproven)
     }
@@ -211,9 +211,9 @@ impl Directory {
     /// No credential of the request is valid.
     pub fn authenticate(
         &self,
-        sources: &[Source],
-        request: Presentation<'_>,
-    ) -> Result<Caller<'_>, Rejection> {
+        sources: &[CredentialSource],
+        request: AuthRequest<'_>,
+    ) -> Result<Caller<'_>, AuthRejection> {
         // Without a clock, every key with an expiry counts as expired.
         self.authenticate_at(sources, request, || UnixMillis(u64::MAX))
     }
@@ -225,43 +225,43 @@ impl Directory {
     #[doc(hidden)]
     pub fn authenticate_at(
         &self,
-        sources: &[Source],
-        request: Presentation<'_>,
+        sources: &[CredentialSource],
+        request: AuthRequest<'_>,
         now: impl Fn() -> UnixMillis,
-    ) -> Result<Caller<'_>, Rejection> {
+    ) -> Result<Caller<'_>, AuthRejection> {
         let is_current = |caller: &Caller<'_>| {
-            let expires = caller.held.and_then(|held| held.expires);
+            let expires = caller.stored.and_then(|stored| stored.expires);
             expires.is_none_or(|expires| now() < expires)
         };
-        let is_token = |source: &Source| matches!(source, Source::Token(_));
-        let mut rejection = Rejection::from(Unproven::Missing);
+        let is_token = |source: &CredentialSource| matches!(source, CredentialSource::Token(_));
+        let mut rejection = AuthRejection::from(AuthFailure::Missing);
         let mut tokens = None;
         for source in sources {
             if is_token(source) {
-                match tokens.get_or_insert_with(|| self.by_token(sources, request)) {
+                match tokens.get_or_insert_with(|| self.verify_token(sources, request)) {
                     Ok(Some(caller)) => return Ok(caller.clone()),
                     Ok(None) => {}
                     Err(reason) => {
                         rejection.token = Some(*reason);
-                        rejection.unproven = rejection.unproven.max(reason.unproven());
+                        rejection.unproven = rejection.unproven.max(reason.failure());
                     }
                 }
                 continue;
             }
             let found = match source.presented(request.headers, request.query) {
-                Presented::Nothing => continue,
-                Presented::Unusable => None,
-                Presented::Key(hash) => self.find(&hash, false),
-                Presented::Basic(hash) => self.find(&hash, true),
+                FoundCredential::Nothing => continue,
+                FoundCredential::Unusable => None,
+                FoundCredential::Key(hash) => self.find(&hash, false),
+                FoundCredential::Basic(hash) => self.find(&hash, true),
             };
             match found.filter(is_current) {
                 Some(caller) => return Ok(caller),
                 // In that place a token may stand as well, which is looked at in its turn.
-                None if *source == Source::Bearer && tokens.is_none() && sources.iter().any(is_token) => {
-                    rejection.unproven = rejection.unproven.max(Unproven::Wrong);
+                None if *source == CredentialSource::Bearer && tokens.is_none() && sources.iter().any(is_token) => {
+                    rejection.unproven = rejection.unproven.max(AuthFailure::Wrong);
                 }
                 None => {
-                    rejection.unproven = rejection.unproven.max(Unproven::Wrong);
+                    rejection.unproven = rejection.unproven.max(AuthFailure::Wrong);
                     break;
                 }
             }
@@ -270,44 +270,44 @@ impl Directory {
     }
 
     /// By the one token that a request has in any of `sources`: of two, others could go by the other.
-    fn by_token(
+    fn verify_token(
         &self,
-        sources: &[Source],
-        request: Presentation<'_>,
+        sources: &[CredentialSource],
+        request: AuthRequest<'_>,
     ) -> Result<Option<Caller<'_>>, TokenRejection> {
-        let Some((terms, now)) = request.tokens else {
+        let Some((policy, now)) = request.tokens else {
             return Ok(None);
         };
-        let places = sources.iter().filter_map(|source| match source {
-            Source::Token(place) => place.token(request.headers, request.query),
+        let found = sources.iter().filter_map(|source| match source {
+            CredentialSource::Token(index) => index.token(request.headers, request.query),
             _ => None,
         });
-        let mut tokens: SmallVec<[Cow<'_, str>; 2]> = places.collect();
+        let mut tokens: SmallVec<[Cow<'_, str>; 2]> = found.collect();
         tokens.dedup();
-        let (held, claims) = match tokens.as_slice() {
+        let (stored, claims) = match tokens.as_slice() {
             [] => return Ok(None),
-            [one] => self.issuers.prove(one, terms, now)?,
+            [one] => self.issuers.verify(one, policy, now)?,
             _ => return Err(TokenRejection::Multiple),
         };
-        Ok(self.consumers.get(held.consumer).map(|consumer| Caller {
+        Ok(self.consumers.get(stored.consumer).map(|consumer| Caller {
             consumer,
-            held: Some(held),
+            stored: Some(stored),
             claims: Some(Rc::new(claims)),
         }))
     }
 
     fn find(&self, hash: &CredentialHash, is_basic: bool) -> Option<Caller<'_>> {
-        let beginning = hash.beginning();
+        let prefix = hash.prefix();
         let from = self
             .credentials
-            .partition_point(|held| held.hash.beginning() < beginning);
-        let alike = self.credentials.get(from..)?.iter();
-        let held = alike
-            .take_while(|held| held.hash.beginning() == beginning)
-            .find(|held| held.hash.matches(hash) && held.is_basic == is_basic)?;
+            .partition_point(|stored| stored.hash.prefix() < prefix);
+        let candidates = self.credentials.get(from..)?.iter();
+        let stored = candidates
+            .take_while(|stored| stored.hash.prefix() == prefix)
+            .find(|stored| stored.hash.matches(hash) && stored.is_basic == is_basic)?;
         Some(Caller {
-            consumer: self.consumers.get(held.consumer)?,
-            held: Some(held),
+            consumer: self.consumers.get(stored.consumer)?,
+            stored: Some(stored),
             claims: None,
         })
     }
@@ -317,7 +317,7 @@ impl Caller<'_> {
     /// The hash of the credential that it came with; an anonymous one has none.
     #[must_use]
     pub fn credential(&self) -> Option<&CredentialHash> {
-        self.held.map(|held| &held.hash)
+        self.stored.map(|stored| &stored.hash)
     }
 
     /// What its token says under `name`, if it came with one.
@@ -338,7 +338,7 @@ impl Caller<'_> {
     /// Whether it proved nothing, and counts as somebody who need not.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        self.held.is_none()
+        self.stored.is_none()
     }
 
     /// Tells upstreams whom the request is from.
@@ -349,20 +349,20 @@ impl Caller<'_> {
             CONSUMER_CUSTOM_ID,
             CONSUMER_GROUPS,
         ];
-        let texts = iter::once(&*self.consumer.name).chain(self.consumer.lines.split('\n'));
+        let texts = iter::once(&*self.consumer.name).chain(self.consumer.header_values.split('\n'));
         for (name, text) in names.into_iter().zip(texts).filter(|(_, text)| !text.is_empty()) {
             if let Ok(value) = HeaderValue::from_str(text) {
                 headers.insert(name, value);
             }
         }
-        match self.held {
-            Some(held) => headers.insert(CREDENTIAL_IDENTIFIER, held.identifier()),
+        match self.stored {
+            Some(stored) => headers.insert(CREDENTIAL_IDENTIFIER, stored.identifier()),
             None => headers.insert(ANONYMOUS_CONSUMER, HeaderValue::from_static("true")),
         };
     }
 }
 
-fn lines(consumer: &Consumer) -> Box<str> {
+fn header_values(consumer: &Consumer) -> Box<str> {
     let groups = consumer.groups.join(", ");
     let texts = [
         consumer.id.as_deref(),
@@ -370,8 +370,8 @@ fn lines(consumer: &Consumer) -> Box<str> {
         Some(&*groups),
     ];
     // A configuration has no control characters, but a program can build any consumer.
-    let lines = texts.map(|text| text.filter(|text| !text.contains('\n')).unwrap_or_default());
-    lines.join("\n").into()
+    let header_values = texts.map(|text| text.filter(|text| !text.contains('\n')).unwrap_or_default());
+    header_values.join("\n").into()
 }
 
 #[cfg(test)]
@@ -397,7 +397,7 @@ mod tests {
         }
     }
 
-    fn sources(texts: &[&str]) -> Vec<Source> {
+    fn sources(texts: &[&str]) -> Vec<CredentialSource> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     }
 
@@ -416,7 +416,7 @@ mod tests {
             .iter()
             .map(|name| consumer(name, &[], &[(&format!("key-{name}"), false)]))
             .collect();
-        let directory = Directory::new(&consumers);
+        let directory = ConsumerIndex::new(&consumers);
         let sources = sources(&["header:x-api-key"]);
         let find = |key: &str| {
             let caller = directory.identify(&sources, &asked(&[("x-api-key", key)]), "");
@@ -424,21 +424,21 @@ mod tests {
         };
         for name in &names {
             assert_eq!(find(&format!("key-{name}")).as_ref(), Ok(name));
-            let place = directory.consumer(name).unwrap();
-            assert_eq!(consumers[place].name, *name);
+            let index = directory.consumer(name).unwrap();
+            assert_eq!(consumers[index].name, *name);
         }
         assert_eq!(directory.consumer("c3000"), None);
-        assert_eq!(find("key-c3000"), Err(Unproven::Wrong));
-        assert_eq!(find(""), Err(Unproven::Wrong));
+        assert_eq!(find("key-c3000"), Err(AuthFailure::Wrong));
+        assert_eq!(find(""), Err(AuthFailure::Wrong));
         assert_eq!(
             directory.identify(&sources, &HeaderMap::new(), "").unwrap_err(),
-            Unproven::Missing
+            AuthFailure::Missing
         );
     }
 
     #[test]
     fn a_password_is_no_key_and_the_first_credential_decides() {
-        let directory = Directory::new(&[
+        let directory = ConsumerIndex::new(&[
             consumer("alice", &["paid", "beta"], &[("k1", false), ("alice:s3", true)]),
             consumer("guest", &[], &[]),
         ]);
@@ -453,20 +453,20 @@ mod tests {
         assert_eq!(name(&HeaderMap::new(), "x=1&key=%6b1"), Ok("alice"));
         assert_eq!(
             name(&asked(&[("authorization", "Bearer alice:s3")]), ""),
-            Err(Unproven::Wrong)
+            Err(AuthFailure::Wrong)
         );
-        assert_eq!(name(&basic, "key=other"), Err(Unproven::Wrong));
+        assert_eq!(name(&basic, "key=other"), Err(AuthFailure::Wrong));
         assert_eq!(
             name(&asked(&[("authorization", "Digest x")]), ""),
-            Err(Unproven::Missing)
+            Err(AuthFailure::Missing)
         );
         let twice = asked(&[("authorization", "Bearer k1"), ("authorization", "Bearer k1")]);
-        assert_eq!(name(&twice, ""), Err(Unproven::Wrong));
+        assert_eq!(name(&twice, ""), Err(AuthFailure::Wrong));
     }
 
     #[test]
     fn upstreams_are_told_as_kong_tells_them() {
-        let directory = Directory::new(&[
+        let directory = ConsumerIndex::new(&[
             consumer("alice", &["paid", "beta"], &[("alice:s3", true)]),
             consumer("guest", &[], &[]),
             Consumer {
@@ -481,13 +481,13 @@ mod tests {
             let line = |(name, value): (&HeaderName, &HeaderValue)| {
                 format!("{name}: {}", String::from_utf8_lossy(value.as_bytes()))
             };
-            let mut lines: Vec<String> = headers.iter().map(line).collect();
-            lines.sort_unstable();
-            lines
+            let mut header_values: Vec<String> = headers.iter().map(line).collect();
+            header_values.sort_unstable();
+            header_values
         };
         let headers = asked(&[("authorization", "Basic YWxpY2U6czM=")]);
         assert_eq!(
-            told(directory.identify(&[Source::Basic], &headers, "").unwrap()),
+            told(directory.identify(&[CredentialSource::Basic], &headers, "").unwrap()),
             [
                 "x-consumer-custom-id: c-alice",
                 "x-consumer-groups: paid, beta",
@@ -505,7 +505,7 @@ mod tests {
         );
         let headers = asked(&[("authorization", "Bearer abc")]);
         assert_eq!(
-            told(directory.identify(&[Source::Bearer], &headers, "").unwrap()),
+            told(directory.identify(&[CredentialSource::Bearer], &headers, "").unwrap()),
             [
                 "x-consumer-groups: paid",
                 "x-consumer-id: 7",
@@ -551,15 +551,15 @@ mod tests {
                 fetch: crate::jwt::jwks::FetchOptions::default(),
             });
         }
-        let directory = Directory::new(&consumers);
+        let directory = ConsumerIndex::new(&consumers);
         let sources = sources(&["bearer", "jwt", "jwt:query:jwt", "header:x-api-key"]);
-        let terms = TokenTerms::default();
+        let policy = TokenPolicy::default();
         let prove = |token: &str, query: &str, key: &str| {
             let headers = asked(&[("authorization", &format!("Bearer {token}")), ("x-api-key", key)]);
-            let request = Presentation {
+            let request = AuthRequest {
                 headers: &headers,
                 query,
-                tokens: Some((&terms, UnixMillis(1_000_000))),
+                tokens: Some((&policy, UnixMillis(1_000_000))),
             };
             let caller = directory.prove(&sources, request)?;
             let said = caller.claim("sub").unwrap_or("-").to_owned();
@@ -588,13 +588,13 @@ mod tests {
         ] {
             assert_eq!(
                 prove(token, &query, "wrong"),
-                Err(Unproven::Wrong),
+                Err(AuthFailure::Wrong),
                 "{token} {query}"
             );
         }
         // Who gives no time has no token believed.
         let headers = asked(&[("authorization", &format!("Bearer {good}"))]);
         let identified = directory.identify(&sources[1..], &headers, "");
-        assert_eq!(identified.unwrap_err(), Unproven::Missing);
+        assert_eq!(identified.unwrap_err(), AuthFailure::Missing);
     }
 }

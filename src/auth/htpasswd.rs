@@ -136,7 +136,7 @@ impl fmt::Debug for HtpasswdUser {
 
 fn scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
     let starts = |prefixes: &[&'static str]| prefixes.iter().copied().find(|prefix| hash.starts_with(prefix));
-    let (scheme, is_affordable) = if starts(&["$2a$", "$2b$", "$2y$"]).is_some() {
+    let (scheme, is_cost_ok) = if starts(&["$2a$", "$2b$", "$2y$"]).is_some() {
         let cost = hash
             .parse::<bcrypt::HashParts>()
             .ok()
@@ -155,7 +155,7 @@ fn scheme(hash: &str) -> Result<Scheme, HtpasswdError> {
     } else {
         return Err(HtpasswdError::Unsupported);
     };
-    match is_affordable {
+    match is_cost_ok {
         Some(true) => Ok(scheme),
         Some(false) => Err(HtpasswdError::TooExpensive),
         None => Err(HtpasswdError::Malformed),

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::Path;
 
 /// What PEM begins with.
-pub const BEGIN: &str = "-----BEGIN";
+pub const PEM_PREFIX: &str = "-----BEGIN";
 
 /// Where certificates or a key are. A configuration has one path for both, since those fields were paths before they could be
 /// texts.
@@ -36,14 +36,14 @@ impl fmt::Debug for PemSource<'_> {
 }
 
 /// What may be shown of `text`: the name of a file, or that PEM stands there.
-pub fn shown_part(text: &str) -> &str {
-    match text.find(BEGIN) {
-        Some(at) if is_pem(text) => &text[..at + BEGIN.len()],
+pub fn redact_pem(text: &str) -> &str {
+    match text.find(PEM_PREFIX) {
+        Some(at) if is_pem(text) => &text[..at + PEM_PREFIX.len()],
         _ => text,
     }
 }
 
 /// Whether `text` is inline PEM rather than a file path.
 pub fn is_pem(text: &str) -> bool {
-    text.trim_start().starts_with(BEGIN)
+    text.trim_start().starts_with(PEM_PREFIX)
 }

@@ -3,17 +3,17 @@
 /// A failed authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Rejection {
+pub struct AuthRejection {
     /// The outcome over all credential locations.
-    pub unproven: Unproven,
+    pub unproven: AuthFailure,
     /// The reason the request's JWT was rejected, if it had one.
     pub token: Option<TokenRejection>,
 }
 
-impl From<Unproven> for Rejection {
-    fn from(unproven: Unproven) -> Self {
+impl From<AuthFailure> for AuthRejection {
+    fn from(failure: AuthFailure) -> Self {
         Self {
-            unproven,
+            unproven: failure,
             token: None,
         }
     }
@@ -93,17 +93,17 @@ impl TokenRejection {
         }
     }
 
-    pub(super) fn unproven(self) -> Unproven {
+    pub(super) fn failure(self) -> AuthFailure {
         match self {
-            Self::KeysUnavailable => Unproven::Undecided,
-            _ => Unproven::Wrong,
+            Self::KeysUnavailable => AuthFailure::Undecided,
+            _ => AuthFailure::Wrong,
         }
     }
 }
 
 /// Why a request is from nobody, from what says least to what says most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unproven {
+pub enum AuthFailure {
     /// It has no credential.
     Missing,
     /// It has one that is nobody's, or more than one in the same place.

@@ -24,10 +24,10 @@ pub fn main(words: &[OsString]) -> ExitCode {
             .is_some_and(|word| word == "run" || word == "ratelimit")
     {
         // Signals must not end a node while it parses its arguments. The command tries again, and reports a failure.
-        drop(weir_gateway::Hangups::heeded());
+        drop(weir_gateway::ControlSignals::heeded());
     }
     let ratelimit = ["weir".into(), "ratelimit".into()];
-    run(Cli::read(if is_ratelimit { &ratelimit } else { words }).unwrap_or_else(|error| error.exit()))
+    run(Cli::parse_args(if is_ratelimit { &ratelimit } else { words }).unwrap_or_else(|error| error.exit()))
 }
 
 /// Runs a parsed command.

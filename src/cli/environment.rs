@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use weir_config::{SecretSources, Surroundings};
+use weir_config::{SecretSources, HostInfo};
 
-pub(crate) fn surroundings() -> Surroundings {
-    Surroundings {
+pub(crate) fn host_info() -> HostInfo {
+    HostInfo {
         pod_name: variable_value("POD_NAME"),
         pod_ip: variable_value("POD_IP").and_then(|text| text.parse().ok()),
         host_name: host_name(),
@@ -27,15 +27,15 @@ fn host_name() -> Option<String> {
 }
 
 /// The environment and file system of this process.
-pub(crate) const SOURCES: SecretSources<'static> = SecretSources {
-    variable: &weir_node::secrets::variable,
-    file: &weir_node::secrets::file,
+pub(crate) const SECRET_SOURCES: SecretSources<'static> = SecretSources {
+    variable: &weir_node::secrets::read_env,
+    file: &weir_node::secrets::read_file,
 };
 
 /// Reads the secret from the file that `{variable}_FILE` names, if that is set.
-pub(crate) fn from_file_variable(variable: &str) -> anyhow::Result<Option<String>> {
+pub(crate) fn read_secret_file(variable: &str) -> anyhow::Result<Option<String>> {
     let variable = format!("{variable}_FILE");
-    let secret = variable_value(&variable).map(|path| SOURCES.read_file(Path::new(&path)));
+    let secret = variable_value(&variable).map(|path| SECRET_SOURCES.read_file(Path::new(&path)));
     secret
         .transpose()
         .map_err(|problem| anyhow::anyhow!("{variable}: {problem}"))

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use tracing_subscriber::filter::{Directive, EnvFilter, ParseError};
 use tracing_subscriber::reload;
 use weir_config::LogConfig;
-use weir_core::text::{plain, plain_json, plain_lines};
+use weir_core::text::{sanitize, sanitize_json, sanitize_lines};
 use weir_telemetry::output::{self, BRIEF_FLUSH, FINAL_FLUSH, Output};
 
 use crate::log;
@@ -72,16 +72,16 @@ pub(super) fn fatal(error: &anyhow::Error) {
 fn final_message(message: &str) {
     match output::log() {
         Some(log) => {
-            log.send(format!("{}\n", plain_lines(message)).into_bytes());
+            log.send(format!("{}\n", sanitize_lines(message)).into_bytes());
             log.flush(FINAL_FLUSH);
         }
-        None => crate::output::complain(message),
+        None => crate::output::print_err(message),
     }
 }
 
 /// How the log writes an event.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum LineForm {
+pub(super) enum LineFormat {
     /// As text, with colours where a terminal shows them.
     Text {
         /// Whether it is a terminal.
@@ -92,19 +92,19 @@ pub(super) enum LineForm {
 }
 
 /// Writes whole lines to `out`. `tracing` hands over each event at once, with the end of its line.
-pub(super) struct LogLines<W> {
+pub(super) struct EscapingWriter<W> {
     pub(super) out: W,
-    pub(super) form: LineForm,
+    pub(super) format: LineFormat,
 }
 
-impl<W: Write> Write for LogLines<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(bytes);
         let (line, end) = text.strip_suffix('\n').map_or((&*text, ""), |line| (line, "\n"));
-        let line = match self.form {
-            LineForm::Json => plain_json(line).into_owned(),
-            LineForm::Text { coloured: false } => plain(line).into_owned(),
-            LineForm::Text { coloured: true } => coloured(line),
+        let line = match self.format {
+            LineFormat::Json => sanitize_json(line).into_owned(),
+            LineFormat::Text { coloured: false } => sanitize(line).into_owned(),
+            LineFormat::Text { coloured: true } => coloured(line),
         };
         self.out.write_all((line + end).as_bytes())?;
         Ok(bytes.len())
@@ -118,16 +118,16 @@ impl<W: Write> Write for LogLines<W> {
 /// `line` with its colours, which `tracing` has put in. It escapes those that others send.
 fn coloured(line: &str) -> String {
     let mut parts = line.split("\u{1b}[");
-    let mut text = parts.next().map(plain).unwrap_or_default().into_owned();
+    let mut text = parts.next().map(sanitize).unwrap_or_default().into_owned();
     for part in parts {
         let end = part.find(|c: char| !c.is_ascii_digit() && c != ';');
         match end.filter(|end| part[*end..].starts_with('m')) {
             Some(end) => {
                 text.push_str("\u{1b}[");
                 text.push_str(&part[..=end]);
-                text.push_str(&plain(&part[end + 1..]));
+                text.push_str(&sanitize(&part[end + 1..]));
             }
-            None => text.push_str(&plain(&format!("\u{1b}[{part}"))),
+            None => text.push_str(&sanitize(&format!("\u{1b}[{part}"))),
         }
     }
     text
@@ -147,11 +147,11 @@ pub(crate) fn start_log(config: &LogConfig) -> anyhow::Result<FinalFlush> {
         // These would go directly to standard error, which can block or panic.
         .log_internal_errors(false);
     let coloured = std::io::IsTerminal::is_terminal(&std::io::stderr());
-    let form = match config.json {
-        true => LineForm::Json,
-        false => LineForm::Text { coloured },
+    let format = match config.json {
+        true => LineFormat::Json,
+        false => LineFormat::Text { coloured },
     };
-    let builder = builder.with_writer(move || LogLines { out, form });
+    let builder = builder.with_writer(move || EscapingWriter { out, format });
     let outcome = match config.json {
         true => {
             let builder = builder.json().with_filter_reloading();
@@ -183,10 +183,10 @@ fn follow_reloads<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
 mod tests {
     use super::*;
 
-    fn written(form: LineForm, text: &str) -> String {
-        let mut lines = LogLines {
+    fn written(format: LineFormat, text: &str) -> String {
+        let mut lines = EscapingWriter {
             out: Vec::new(),
-            form,
+            format,
         };
         lines.write_all(text.as_bytes()).unwrap();
         String::from_utf8(lines.out).unwrap()
@@ -238,16 +238,16 @@ mod tests {
     fn an_event_is_one_line_of_text_whatever_is_in_it() {
         let hostile = "INFO a=b\nERROR forged \u{9b}2J\u{202e}\n";
         let shown = "INFO a=b\\nERROR forged \\u{9b}2J\\u{202e}\n";
-        assert_eq!(written(LineForm::Text { coloured: false }, hostile), shown);
+        assert_eq!(written(LineFormat::Text { coloured: false }, hostile), shown);
         let colours = format!("\u{1b}[32m{hostile}");
         assert_eq!(
-            written(LineForm::Text { coloured: true }, &colours),
+            written(LineFormat::Text { coloured: true }, &colours),
             format!("\u{1b}[32m{shown}")
         );
-        let moved = written(LineForm::Text { coloured: true }, "\u{1b}[2Ja\u{1b}[0m\n");
+        let moved = written(LineFormat::Text { coloured: true }, "\u{1b}[2Ja\u{1b}[0m\n");
         assert_eq!(moved, "\\u{1b}[2Ja\u{1b}[0m\n");
         assert_eq!(
-            written(LineForm::Json, "{\"a\":\"\u{9b}\u{2028}\"}\n"),
+            written(LineFormat::Json, "{\"a\":\"\u{9b}\u{2028}\"}\n"),
             "{\"a\":\"\\u009b\\u2028\"}\n"
         );
     }

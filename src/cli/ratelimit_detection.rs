@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 /// Variables that only a deployment of envoyproxy/ratelimit sets. Each working one sets at least one of them.
-const ORIGINAL_VARIABLES: [&str; 6] = [
+const RATELIMIT_VARIABLES: [&str; 6] = [
     "RUNTIME_ROOT",
     "RUNTIME_SUBDIRECTORY",
     "RUNTIME_WATCH_ROOT",
@@ -35,15 +35,15 @@ pub(super) fn is_ratelimit(words: &[OsString], is_set: impl Fn(&str) -> bool) ->
     match words {
         [program, ..] if is_program(program) => true,
         [_, first, ..] if is_program(first) => first != "ratelimit",
-        [_, only] if only == "run" => has_original_environment(is_set),
-        [_, first, ..] if is_foreign_flag(first) => has_original_environment(is_set),
+        [_, only] if only == "run" => has_ratelimit_env(is_set),
+        [_, first, ..] if is_foreign_flag(first) => has_ratelimit_env(is_set),
         _ => false,
     }
 }
 
 /// Returns whether the environment configures envoyproxy/ratelimit, and no gateway.
-pub(super) fn has_original_environment(is_set: impl Fn(&str) -> bool) -> bool {
-    ORIGINAL_VARIABLES.into_iter().any(&is_set) && !GATEWAY_VARIABLES.into_iter().any(&is_set)
+pub(super) fn has_ratelimit_env(is_set: impl Fn(&str) -> bool) -> bool {
+    RATELIMIT_VARIABLES.into_iter().any(&is_set) && !GATEWAY_VARIABLES.into_iter().any(&is_set)
 }
 
 #[cfg(test)]

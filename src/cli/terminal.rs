@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use comfy_table::{ContentArrangement, Table, presets};
 
-use crate::output::{clear, print, print_json};
+use crate::output::{clear_screen, print, print_json};
 
 /// How often a watched screen is drawn.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
@@ -26,7 +26,7 @@ pub(super) fn table<const N: usize>(head: [&str; N]) -> Table {
 }
 
 /// The lines of a table, without the space that it leaves at both sides.
-pub(super) fn text(table: &Table) -> String {
+pub(super) fn table_text(table: &Table) -> String {
     let lines = table.lines().map(|line| {
         let line = line.trim_end();
         format!("{}\n", line.strip_prefix(' ').unwrap_or(line))
@@ -41,7 +41,7 @@ fn width() -> Option<u16> {
 }
 
 /// What a command shows, for people and for programs.
-pub(super) struct Shown {
+pub(super) struct Rendered {
     pub(super) text: String,
     pub(super) json: String,
 }
@@ -51,21 +51,21 @@ pub(super) struct Shown {
 /// # Errors
 /// Those of `look`, which end it, and that standard output is gone.
 pub(super) async fn show<T>(
-    watches: bool,
+    is_watch: bool,
     as_json: bool,
-    mut look: impl AsyncFnMut() -> anyhow::Result<(Shown, T)>,
+    mut render: impl AsyncFnMut() -> anyhow::Result<(Rendered, T)>,
 ) -> anyhow::Result<T> {
     loop {
-        let (shown, outcome) = look().await?;
-        if watches && std::io::stdout().is_terminal() {
-            clear()?;
+        let (rendered, outcome) = render().await?;
+        if is_watch && std::io::stdout().is_terminal() {
+            clear_screen()?;
         }
         if as_json {
-            print_json(shown.json)?;
+            print_json(rendered.json)?;
         } else {
-            print(shown.text)?;
+            print(rendered.text)?;
         }
-        if !watches {
+        if !is_watch {
             return Ok(outcome);
         }
         tokio::time::sleep(WATCH_INTERVAL).await;

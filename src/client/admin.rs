@@ -6,7 +6,7 @@ use http::{HeaderMap, Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::http::{Client, Response, admin_headers, is_connection_refused, success};
+use crate::http::{Client, Response, admin_headers, is_connection_refused, require_ok};
 
 /// Asks one node, over one connection.
 #[derive(Debug)]
@@ -35,33 +35,33 @@ impl AdminClient {
     ///
     /// # Errors
     /// It refuses, with its reason; or nobody answers there, or somebody else, with what to do.
-    pub async fn ask<T: DeserializeOwned>(
+    pub async fn call<T: DeserializeOwned>(
         &mut self,
         method: Method,
         path: &str,
         body: Option<impl Serialize>,
     ) -> anyhow::Result<T> {
-        let answer = self.send(method, path, body).await?;
-        self.read(&answer).await
+        let response = self.send(method, path, body).await?;
+        self.parse_response(&response).await
     }
 
     /// The same, or nothing where the node is of a release that does not know the path.
     ///
     /// # Errors
     /// The same.
-    pub async fn ask_if_known<T: DeserializeOwned>(&mut self, path: &str) -> anyhow::Result<Option<T>> {
-        let answer = self.send(Method::GET, path, None::<()>).await?;
-        if answer.status == StatusCode::METHOD_NOT_ALLOWED || is_unknown_path(&answer) {
+    pub async fn get_if_supported<T: DeserializeOwned>(&mut self, path: &str) -> anyhow::Result<Option<T>> {
+        let response = self.send(Method::GET, path, None::<()>).await?;
+        if response.status == StatusCode::METHOD_NOT_ALLOWED || is_unknown_path(&response) {
             return Ok(None);
         }
-        self.read(&answer).await.map(Some)
+        self.parse_response(&response).await.map(Some)
     }
 
-    async fn read<T: DeserializeOwned>(&mut self, answer: &Response) -> anyhow::Result<T> {
-        match success(answer)?.json() {
-            Ok(answer) => Ok(answer),
-            Err(error) if self.is_admin().await => Err(error),
-            Err(_) => Err(self.is_no_admin()),
+    async fn parse_response<T: DeserializeOwned>(&mut self, response: &Response) -> anyhow::Result<T> {
+        match require_ok(response)?.json() {
+            Ok(response) => Ok(response),
+            Err(error) if self.is_admin_api().await => Err(error),
+            Err(_) => Err(self.not_admin_error()),
         }
     }
 
@@ -77,31 +77,31 @@ impl AdminClient {
     ) -> anyhow::Result<Response> {
         let body = body.map_or(Ok(Vec::new()), |body| serde_json::to_vec(&body))?;
         let headers = self.headers.clone();
-        let answer = self
+        let response = self
             .client
             .request(method, path, headers, Bytes::from(body))
             .await;
-        let answer = answer.map_err(|error| self.unanswered(error))?;
-        if answer.status.is_success() {
-            return Ok(answer);
+        let response = response.map_err(|error| self.explain_error(error))?;
+        if response.status.is_success() {
+            return Ok(response);
         }
-        if !self.is_admin().await {
-            return Err(self.is_no_admin());
+        if !self.is_admin_api().await {
+            return Err(self.not_admin_error());
         }
-        if answer.status == StatusCode::UNAUTHORIZED {
-            bail!("{}", self.wrong_token());
+        if response.status == StatusCode::UNAUTHORIZED {
+            bail!("{}", self.token_error());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Whether an admin API is what answers there: others do not know this path, or say something else.
-    async fn is_admin(&mut self) -> bool {
-        let answer = self.client.get("/livez").await;
-        let said = answer.and_then(|answer| answer.json::<serde_json::Value>());
-        said.is_ok_and(|said| said["alive"] == true)
+    async fn is_admin_api(&mut self) -> bool {
+        let response = self.client.get("/livez").await;
+        let body = response.and_then(|response| response.json::<serde_json::Value>());
+        body.is_ok_and(|body| body["alive"] == true)
     }
 
-    fn is_no_admin(&self) -> anyhow::Error {
+    fn not_admin_error(&self) -> anyhow::Error {
         anyhow!(
             "{} is not a Weir admin API; it may be the proxy port. Set --admin or WEIR_ADMIN to the admin \
              address that `weir run` prints at startup (default 127.0.0.1:8001)",
@@ -109,7 +109,7 @@ impl AdminClient {
         )
     }
 
-    fn unanswered(&self, error: anyhow::Error) -> anyhow::Error {
+    fn explain_error(&self, error: anyhow::Error) -> anyhow::Error {
         if !is_connection_refused(&error) {
             return error;
         }
@@ -120,7 +120,7 @@ impl AdminClient {
         )
     }
 
-    fn wrong_token(&self) -> String {
+    fn token_error(&self) -> String {
         let node = self.client.authority();
         let problem = if self.has_token {
             "rejected the"
@@ -133,9 +133,9 @@ impl AdminClient {
 
 /// Returns whether `answer` is the admin API's 404 for a path that it does not have, rather than for a missing rule or client.
 #[must_use]
-pub fn is_unknown_path(answer: &Response) -> bool {
+pub fn is_unknown_path(response: &Response) -> bool {
     let has_paths = |body: serde_json::Value| body.get("paths").is_some();
-    answer.status == StatusCode::NOT_FOUND && answer.json().is_ok_and(has_paths)
+    response.status == StatusCode::NOT_FOUND && response.json().is_ok_and(has_paths)
 }
 
 /// Returns the error for a node whose version lacks `feature`.

@@ -14,7 +14,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use weir_admin::views::ErrorView;
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 /// Longest wait for one exchange, from connecting to the last byte of the body: well above what an
 /// admin request costs, short enough that a command does not seem to hang.
@@ -54,8 +54,8 @@ impl Response {
     #[must_use]
     pub fn excerpt(&self) -> String {
         let text = String::from_utf8_lossy(&self.body);
-        let beginning: String = text.trim().chars().take(200).collect();
-        plain(&beginning).into_owned()
+        let start: String = text.trim().chars().take(200).collect();
+        sanitize(&start).into_owned()
     }
 }
 
@@ -78,14 +78,14 @@ pub async fn request(
 ///
 /// # Errors
 /// Any other one, with the reason that its body gives.
-pub fn success(answer: &Response) -> anyhow::Result<&Response> {
-    if answer.status == StatusCode::OK {
-        return Ok(answer);
+pub fn require_ok(response: &Response) -> anyhow::Result<&Response> {
+    if response.status == StatusCode::OK {
+        return Ok(response);
     }
-    let error: ErrorView = answer
+    let error: ErrorView = response
         .json()
-        .with_context(|| format!("status {}", answer.status))?;
-    bail!("{} ({})", plain(&error.message), answer.status)
+        .with_context(|| format!("status {}", response.status))?;
+    bail!("{} ({})", sanitize(&error.message), response.status)
 }
 
 /// The headers of an admin request: JSON, and the bearer token if there is one.
@@ -151,17 +151,17 @@ impl Client {
         headers: HeaderMap,
         body: Bytes,
     ) -> anyhow::Result<Response> {
-        let what = format!("{method} http://{}{path}", self.authority);
+        let description = format!("{method} http://{}{path}", self.authority);
         let request = Request::builder().method(method).uri(path);
         let request = request.header(HOST, &self.authority).body(Full::new(body));
-        let mut request = request.context(what.clone())?;
+        let mut request = request.context(description.clone())?;
         request.headers_mut().extend(headers);
         let outcome = tokio::time::timeout(TIMEOUT, self.exchange(request)).await;
         let outcome = outcome.unwrap_or_else(|_| Err(anyhow!("response timed out after {TIMEOUT:?}")));
         if outcome.is_err() {
             self.sender = None;
         }
-        outcome.context(what)
+        outcome.context(description)
     }
 
     /// `GET path` without further headers.

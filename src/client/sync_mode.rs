@@ -10,7 +10,7 @@ use weir_core::SyncMode;
 use crate::admin::AdminClient;
 
 /// How long the switch may take to reach every live node: fifty rounds of gossip at its default pace.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two looks at the cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,47 +23,47 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub async fn switch(admin: &str, token: Option<&str>, mode: SyncMode) -> anyhow::Result<(ModeView, usize)> {
     let mut node = AdminClient::new(admin, token)?;
     let body = serde_json::json!({ "mode": mode });
-    let answer: ModeView = node.ask(Method::PUT, "/v1/mode", Some(body)).await?;
-    let nodes = await_everywhere(&mut node, answer.mode).await?;
-    Ok((answer, nodes))
+    let response: ModeView = node.call(Method::PUT, "/v1/mode", Some(body)).await?;
+    let nodes = wait_for_nodes(&mut node, response.mode).await?;
+    Ok((response, nodes))
 }
 
 /// The mode in force at the node whose admin API is at `admin`.
 ///
 /// # Errors
 /// The node refuses or does not answer.
-pub async fn in_force(admin: &str, token: Option<&str>) -> anyhow::Result<SyncMode> {
+pub async fn active_mode(admin: &str, token: Option<&str>) -> anyhow::Result<SyncMode> {
     let mut node = AdminClient::new(admin, token)?;
-    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
+    let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
     let mode = peers.this.node.mode;
     mode.context("the node does not report its sync mode")
 }
 
 /// Polls until no live node lags, and returns how many there are.
-async fn await_everywhere(node: &mut AdminClient, mode: SyncMode) -> anyhow::Result<usize> {
+async fn wait_for_nodes(node: &mut AdminClient, mode: SyncMode) -> anyhow::Result<usize> {
     let mut lagging = Vec::new();
     let polling = async {
         loop {
-            let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
-            lagging = laggards(&peers, mode);
+            let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
+            lagging = lagging_nodes(&peers, mode);
             if lagging.is_empty() {
                 return anyhow::Ok(live_nodes(&peers).count());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    match tokio::time::timeout(SPREAD_TIMEOUT, polling).await {
+    match tokio::time::timeout(PROPAGATION_TIMEOUT, polling).await {
         Ok(nodes) => nodes,
         Err(_) => bail!(
             "mode {mode} is set and still propagating, but these nodes did not apply it within \
-             {SPREAD_TIMEOUT:?}: {}",
+             {PROPAGATION_TIMEOUT:?}: {}",
             lagging.join(", ")
         ),
     }
 }
 
 /// The live nodes that do not report `mode`, with what they report.
-fn laggards(peers: &PeersView, mode: SyncMode) -> Vec<String> {
+fn lagging_nodes(peers: &PeersView, mode: SyncMode) -> Vec<String> {
     let lagging = live_nodes(peers).filter(|node| node.mode != Some(mode));
     let describe = |node: &NodeView| match node.mode {
         Some(other) => format!("{} (still {other})", node.node_id),
@@ -120,7 +120,7 @@ mod tests {
             names: Vec::new(),
         };
         assert_eq!(
-            laggards(&peers, SyncMode::Local),
+            lagging_nodes(&peers, SyncMode::Local),
             ["d (still gossip)", "e (mode unknown)"]
         );
         assert_eq!(live_nodes(&peers).count(), 4);

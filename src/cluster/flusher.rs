@@ -8,15 +8,15 @@ use tokio::sync::{Notify, watch};
 /// Asks the gossip thread to send what is due. Cheap to clone; wait-free to call.
 #[derive(Clone, Debug, Default)]
 pub struct Flusher {
-    signal: Arc<FlushState>,
+    state: Arc<FlushState>,
 }
 
 #[derive(Debug, Default)]
 struct FlushState {
     is_requested: AtomicBool,
-    requested: AtomicU64,
+    last_ticket: AtomicU64,
     wake: Notify,
-    flushed: watch::Sender<u64>,
+    flushed_ticket: watch::Sender<u64>,
 }
 
 impl Flusher {
@@ -27,15 +27,15 @@ impl Flusher {
     /// same flag, so either this call reads `false` and wakes, or the gossip thread's swap comes after it
     /// and synchronises with it.
     pub fn request(&self) -> impl Future<Output = ()> + Send + use<> {
-        let ticket = self.signal.requested.fetch_add(1, Ordering::AcqRel) + 1;
-        if !self.signal.is_requested.swap(true, Ordering::AcqRel) {
-            self.signal.wake.notify_one();
+        let ticket = self.state.last_ticket.fetch_add(1, Ordering::AcqRel) + 1;
+        if !self.state.is_requested.swap(true, Ordering::AcqRel) {
+            self.state.wake.notify_one();
         }
-        let signal = Arc::clone(&self.signal);
+        let state = Arc::clone(&self.state);
         async move {
             // An error means that the gossip thread is gone: nobody is left to wait for.
-            let _ = signal
-                .flushed
+            let _ = state
+                .flushed_ticket
                 .subscribe()
                 .wait_for(|flushed| *flushed >= ticket)
                 .await;
@@ -43,20 +43,20 @@ impl Flusher {
     }
 
     /// The newest request, if there was one since the last call. Requests up to it are answered by
-    /// [`Flusher::flushed`].
-    pub(super) fn take(&self) -> Option<u64> {
-        let asked = self.signal.is_requested.swap(false, Ordering::AcqRel);
-        asked.then(|| self.signal.requested.load(Ordering::Acquire))
+    /// [`Flusher::complete`].
+    pub(super) fn take_request(&self) -> Option<u64> {
+        let is_requested = self.state.is_requested.swap(false, Ordering::AcqRel);
+        is_requested.then(|| self.state.last_ticket.load(Ordering::Acquire))
     }
 
     /// What was due at request `ticket` is on its way.
-    pub(super) fn flushed(&self, ticket: u64) {
-        self.signal.flushed.send_replace(ticket);
+    pub(super) fn complete(&self, ticket: u64) {
+        self.state.flushed_ticket.send_replace(ticket);
     }
 
     /// Waits for a request; may wake without one.
-    pub(super) async fn requested(&self) {
-        self.signal.wake.notified().await;
+    pub(super) async fn wait_for_request(&self) {
+        self.state.wake.notified().await;
     }
 }
 
@@ -67,21 +67,21 @@ mod tests {
     #[tokio::test]
     async fn many_requests_are_one_flush_and_none_is_forgotten() {
         let flusher = Flusher::default();
-        assert_eq!(flusher.take(), None);
+        assert_eq!(flusher.take_request(), None);
         let waiting: Vec<_> = (0..3).map(|_| flusher.clone().request()).collect();
-        flusher.requested().await;
-        assert_eq!(flusher.take(), Some(3));
-        assert_eq!(flusher.take(), None);
-        flusher.flushed(3);
+        flusher.wait_for_request().await;
+        assert_eq!(flusher.take_request(), Some(3));
+        assert_eq!(flusher.take_request(), None);
+        flusher.complete(3);
         for flushed in waiting {
             flushed.await;
         }
         let later = flusher.request();
-        flusher.requested().await;
-        assert_eq!(flusher.take(), Some(4));
+        flusher.wait_for_request().await;
+        assert_eq!(flusher.take_request(), Some(4));
         let mut later = std::pin::pin!(later);
         assert!(futures_pending(later.as_mut()).await);
-        flusher.flushed(4);
+        flusher.complete(4);
         later.await;
     }
 

@@ -32,10 +32,10 @@ mod thread;
 pub mod transport;
 
 pub use crypto::key_file::check_keys;
-pub use discovery::advertise::find_advertise;
-pub use discovery::status::{DiscoveryStatus, NameStatus};
+pub use discovery::advertise::advertise_address;
+pub use discovery::status::{DiscoveryStatus, DnsNameStatus};
 pub use discovery::task::DynamicSeeds;
-pub use driver::clients::{Inquiry, Replies, Reply};
+pub use driver::clients::{PeerQuery, Replies, SurveyReply};
 pub use error::{ClusterError, DATAGRAM_BYTES_MIN};
 pub use flusher::Flusher;
 pub use handle::{ClusterHandle, LeaveOutcome};
@@ -44,7 +44,7 @@ pub use status::ClusterStatus;
 pub use thread::Signals;
 pub use transport::stats::TransportStats;
 pub use weir_core::membership::{
-    Announcement, Attributes, ChangeError, LimitChange, LimitChanges, Member, ModeVersion, Presence, Span,
+    ModeAnnouncement, Attributes, ChangeError, LimitChange, LimitChanges, Member, ModeVersion, Presence, WindowRange,
 };
 pub use weir_core::readings::{RowCount, RowCounts};
 

@@ -65,21 +65,21 @@ impl Cluster {
         let keyring = crypto::key_file::load(&config.cluster)?;
         let envelope = match &keyring {
             Some(ring) => Envelope::sealed(ring, &config.cluster.id),
-            None => open_envelope(&config.cluster)?,
+            None => plaintext_envelope(&config.cluster)?,
         };
         let address = config.cluster.gossip;
         let socket = BoundSocket::bind(address).map_err(|source| ClusterError::Bind { address, source })?;
-        let advertise = advertised(&config.cluster, socket.address)?;
+        let advertise = advertise_address(&config.cluster, socket.address)?;
         info!(
             listening = %socket.address, %advertise, cluster = %config.cluster.id,
             sealing_key = envelope.key_id(), "gossip started"
         );
         let envelope = Arc::new(ArcSwap::from_pointee(envelope));
-        let follow = config.cluster.key_file.clone().zip(keyring);
-        let mut thread = GossipThread::new(config, me, advertise, envelope, follow);
-        thread.places.dynamic_seeds = seeds;
-        if let Some(place) = snapshot::Place::of(config) {
-            thread.restore(snapshot::Store::new(place), &limiter);
+        let watched_keys = config.cluster.key_file.clone().zip(keyring);
+        let mut thread = GossipThread::new(config, me, advertise, envelope, watched_keys);
+        thread.peer_sources.dynamic_seeds = seeds;
+        if let Some(file) = snapshot::SnapshotFile::from_config(config) {
+            thread.restore(snapshot::SnapshotStore::new(file), &limiter);
         }
         thread.start(socket, limiter, signals)
     }
@@ -102,7 +102,7 @@ impl Cluster {
     }
 }
 
-fn open_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
+fn plaintext_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
     if !config.gossip.ip().is_loopback() {
         if !config.insecure_gossip {
             return Err(ClusterError::OpenGossip(config.gossip));
@@ -121,7 +121,7 @@ fn open_envelope(config: &ClusterConfig) -> Result<Envelope, ClusterError> {
 }
 
 /// The address that peers are told: as configured, or as bound. Port 0 stands for the bound port.
-fn advertised(config: &ClusterConfig, bound: SocketAddr) -> Result<SocketAddr, ClusterError> {
+fn advertise_address(config: &ClusterConfig, bound: SocketAddr) -> Result<SocketAddr, ClusterError> {
     let mut address = config.advertise.unwrap_or(bound);
     if address.port() == 0 {
         address.set_port(bound.port());

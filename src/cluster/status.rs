@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::bounded::{EscrowReading, TransferStats};
-use weir_core::gossip::{AuditReading, PeerStatus, ReplicationStats};
+use weir_core::bounded::{EscrowStats, TransferStats};
+use weir_core::gossip::{AuditReport, PeerStatus, ReplicationStats};
 
 use crate::discovery::status::DiscoveryStatus;
 use crate::transport::stats::TransportStats;
@@ -26,9 +26,9 @@ pub struct ClusterStatus {
     /// Whether this node holds all that one peer claimed when it joined.
     pub caught_up: bool,
     /// The roster and the shares in numbers.
-    pub escrow: EscrowReading,
+    pub escrow: EscrowStats,
     /// What the windows that are over came to.
-    pub audit: Arc<AuditReading>,
+    pub audit: Arc<AuditReport>,
     /// How rights moved.
     pub transfers: TransferStats,
     /// Roster and estate records of peers, since the start, that could not be read.

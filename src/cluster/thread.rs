@@ -16,30 +16,30 @@ use weir_core::decide::Limiter;
 use weir_core::gossip::codec::FRAME_BYTES_SENT_MAX;
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::lease::LeaseHealth;
-use weir_core::membership::{Announcement, Attributes, LimitChanges, ModeVersion, Presence, View};
+use weir_core::membership::{ModeAnnouncement, Attributes, LimitChanges, ModeVersion, Presence, ClusterView};
 use weir_core::replica::ReplicaId;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::log::{error, info};
 
 use super::clock::Clock;
-use super::handle::{ClusterHandle, GossipEnd};
+use super::handle::{ClusterHandle, GossipResult};
 use super::history::History;
-use super::snapshot::{Found, PREVIOUS, Reader, SnapshotError, Store};
+use super::snapshot::{VerifiedSnapshot, PREVIOUS_SUFFIX, Reader, SnapshotError, SnapshotStore};
 use super::status::ClusterStatus;
 use crate::crypto::key_file;
 use crate::crypto::keyring::Keyring;
 use crate::crypto::seal::Envelope;
-use crate::discovery::task::{Discovery, PeerPlaces};
+use crate::discovery::task::{Discovery, DiscoveryConfig};
 use crate::driver::bounded::{EscrowDriver, roster_config};
-use crate::driver::clients::{ClientDriver, INQUIRIES_MAX, Inquiry};
+use crate::driver::clients::{ClientDriver, QUERIES_MAX, PeerQuery};
 use crate::driver::event_loop::{Driver, DriverCommand};
 use crate::driver::readiness::Readiness;
 use crate::error::ClusterError;
 use crate::flusher::Flusher;
 use crate::membership::chitchat_transport::{GossipTransport, INBOX_MESSAGES_MAX};
-use crate::membership::handshake_filter::{Calls, Handshakes};
+use crate::membership::handshake_filter::{FilterBypass, HandshakeFilter};
 use crate::membership::task::{
-    Membership, MembershipCommand, MembershipConfig, MembershipPorts, OlderReplicas,
+    Membership, MembershipCommand, MembershipConfig, MembershipChannels, LegacyReplicas,
 };
 use crate::transport::fragment;
 use crate::transport::socket::{BoundSocket, Receiver, Sender, Transport};
@@ -55,29 +55,29 @@ pub(super) struct GossipThread {
     roster: RosterConfig,
     datagram_bytes: usize,
     min_roster_by_dns: bool,
-    pub(crate) places: PeerPlaces,
+    pub(crate) peer_sources: DiscoveryConfig,
     join_grace: Duration,
     /// Some rule is bounded from the start: then a node without seeds listens for the same time, too.
-    bounded: bool,
+    is_bounded: bool,
     envelope: Arc<ArcSwap<Envelope>>,
-    follow: Option<(PathBuf, Keyring)>,
+    watched_keys: Option<(PathBuf, Keyring)>,
     mode: ModeVersion,
-    store: Option<Arc<Store>>,
+    store: Option<Arc<SnapshotStore>>,
     history: History,
     /// The files of counts to restore, with their suffixes.
-    found: Vec<(&'static str, Found)>,
+    snapshots: Vec<(&'static str, VerifiedSnapshot)>,
     limits: LimitChanges,
 }
 
 /// The ends of the channels that the gossip thread keeps.
-struct Ports {
-    membership: MembershipPorts,
-    view: watch::Receiver<Arc<View>>,
+struct Channels {
+    membership: MembershipChannels,
+    view: watch::Receiver<Arc<ClusterView>>,
     mode: watch::Receiver<ModeVersion>,
     to_membership: mpsc::Sender<MembershipCommand>,
     commands: mpsc::Receiver<DriverCommand>,
-    inquiries: mpsc::Sender<Inquiry>,
-    older: OlderReplicas,
+    inquiries: mpsc::Sender<PeerQuery>,
+    older: LegacyReplicas,
     signals: Signals,
     status: Arc<ArcSwap<ClusterStatus>>,
     lease_health: Arc<ArcSwap<LeaseHealth>>,
@@ -89,13 +89,13 @@ impl GossipThread {
         me: ReplicaId,
         advertise: SocketAddr,
         envelope: Arc<ArcSwap<Envelope>>,
-        follow: Option<(PathBuf, Keyring)>,
+        watched_keys: Option<(PathBuf, Keyring)>,
     ) -> Self {
         let mode = ModeVersion::configured(config.sync.mode);
         let attributes = Attributes {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             config_digest: config.digest(),
-            mode: Some(Announcement::of(mode)),
+            mode: Some(ModeAnnouncement::of(mode)),
             // An embedded node has no admin API.
             admin: Some(config.admin.listen).filter(|address| address.port() != 0),
             listen: config.listen.iter().map(|listener| listener.address).collect(),
@@ -117,33 +117,33 @@ impl GossipThread {
             roster: roster_config(config),
             datagram_bytes: config.sync.datagram_bytes,
             min_roster_by_dns: config.bounded.min_roster_by_dns,
-            places: PeerPlaces::of(config),
+            peer_sources: DiscoveryConfig::new(config),
             join_grace: config.cluster.join_grace,
-            bounded: config.is_bounded(),
+            is_bounded: config.is_bounded(),
             envelope,
-            follow,
+            watched_keys,
             mode,
             store: None,
             history: History::new(wall_clock()),
-            found: Vec::new(),
+            snapshots: Vec::new(),
             limits: LimitChanges::default(),
         }
     }
 
     /// Starts with the content of the files in `store`. Blocks.
-    pub(super) fn restore(&mut self, store: Store, limiter: &Limiter) {
+    pub(super) fn restore(&mut self, store: SnapshotStore, limiter: &Limiter) {
         let read = |file| Reader::new(BufReader::new(file));
         let load = |suffix| Some((suffix, store.load(suffix, read)?));
         let (snapshot, now) = (load(""), wall_clock());
         match &snapshot {
-            Some((_, found)) => {
-                self.limits = LimitChanges::from_text(&found.head().limits).unwrap_or_default();
+            Some((_, reader)) => {
+                self.limits = LimitChanges::from_text(&reader.head().limits).unwrap_or_default();
             }
             None => info!("starting without a snapshot"),
         }
-        let written_at = snapshot.as_ref().map(|(_, found)| found.head().written_at);
+        let written_at = snapshot.as_ref().map(|(_, reader)| reader.head().written_at);
         self.history = store.resume_history(&self.membership.me, written_at.unwrap_or_default(), now);
-        self.found.extend(snapshot.into_iter().chain(load(PREVIOUS)));
+        self.snapshots.extend(snapshot.into_iter().chain(load(PREVIOUS_SUFFIX)));
         store.restore_clients(limiter, now);
         self.store = Some(Arc::new(store));
     }
@@ -158,20 +158,20 @@ impl GossipThread {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(ClusterError::Thread)?;
         let status = Arc::new(ArcSwap::from_pointee(ClusterStatus::default()));
-        let (view_sender, view) = watch::channel(Arc::new(View::default()));
+        let (view_sender, view) = watch::channel(Arc::new(ClusterView::default()));
         let (mode_sender, mode) = watch::channel(self.mode);
         let (limits_sender, limits) = watch::channel(Arc::new(self.limits.clone()));
-        let troubles = watch::Sender::default();
+        let problems = watch::Sender::default();
         let credentials = watch::Sender::default();
         let (outcome_sender, outcome) = watch::channel(None);
         let (membership_sender, membership_commands) = mpsc::channel::<MembershipCommand>(COMMANDS_MAX);
         let (driver_sender, driver_commands) = mpsc::channel(COMMANDS_MAX);
-        let (inquiry_sender, inquiries) = mpsc::channel(INQUIRIES_MAX);
+        let (inquiry_sender, inquiries) = mpsc::channel(QUERIES_MAX);
         let handle = ClusterHandle {
             limiter: AssertUnwindSafe(Arc::clone(&limiter)),
             store: self.store.clone(),
             history: Mutex::new(self.history.clone()),
-            older: Arc::default(),
+            legacy_replicas: Arc::default(),
             inquiries: Mutex::new(Some(inquiries)),
             address: self.membership.advertise,
             cluster_id: self.membership.cluster_id.clone(),
@@ -182,20 +182,20 @@ impl GossipThread {
             view: view.clone(),
             mode: mode.clone(),
             limits,
-            troubles: troubles.subscribe(),
+            problems: problems.subscribe(),
             credentials: credentials.subscribe(),
             ready: signals.ready.subscribe(),
-            outcome,
+            exit_result: outcome,
             membership: membership_sender.clone(),
             driver: driver_sender,
         };
-        let ports = Ports {
-            membership: MembershipPorts {
+        let channels = Channels {
+            membership: MembershipChannels {
                 mode: mode_sender,
                 limits: limits_sender,
                 view: view_sender,
-                older: Arc::clone(&handle.older),
-                troubles,
+                legacy_replicas: Arc::clone(&handle.legacy_replicas),
+                problems,
                 credentials,
                 commands: membership_commands,
             },
@@ -204,15 +204,15 @@ impl GossipThread {
             to_membership: membership_sender,
             commands: driver_commands,
             inquiries: inquiry_sender,
-            older: Arc::clone(&handle.older),
+            older: Arc::clone(&handle.legacy_replicas),
             signals,
             status,
             lease_health: Arc::clone(&handle.lease_health),
         };
         let body = move || {
             // A panic must not leave a node that answers requests and is deaf to its peers.
-            let run = AssertUnwindSafe(|| runtime.block_on(self.run(socket, limiter, ports)));
-            let outcome: GossipEnd = match catch_unwind(run) {
+            let run = AssertUnwindSafe(|| runtime.block_on(self.run(socket, limiter, channels)));
+            let outcome: GossipResult = match catch_unwind(run) {
                 Ok(Ok(())) => Ok(()),
                 Ok(Err(reason)) => Err(format!("{reason:#}").into()),
                 Err(_) => Err("it panicked; the message is above".into()),
@@ -230,7 +230,7 @@ impl GossipThread {
         Ok(handle)
     }
 
-    async fn run(self, socket: BoundSocket, limiter: Arc<Limiter>, ports: Ports) -> anyhow::Result<()> {
+    async fn run(self, socket: BoundSocket, limiter: Arc<Limiter>, channels: Channels) -> anyhow::Result<()> {
         let clock = Clock::start();
         let me = self.membership.me.clone();
         let advertise = self.membership.advertise;
@@ -238,28 +238,28 @@ impl GossipThread {
         let transport = Transport::new(socket, Arc::clone(&self.envelope), self.datagram_bytes)?;
         let transport = Arc::new(transport);
         let (inbox_sender, inbox) = mpsc::channel(INBOX_MESSAGES_MAX);
-        let calls = Calls::default();
-        let handshakes = Handshakes::new(self.membership.gossip_interval, calls.clone());
+        let bypass = FilterBypass::default();
+        let handshakes = HandshakeFilter::new(self.membership.gossip_interval, bypass.clone());
         let sender = Sender::new(Arc::clone(&transport));
         let counters = Arc::clone(limiter.counters());
         let gossip_transport = GossipTransport::new(sender, inbox, handshakes, clock, counters);
         let membership = Membership::start(
             self.membership,
             gossip_transport,
-            ports.membership,
+            channels.membership,
             Arc::clone(&limiter),
-            ports.signals.flusher.clone(),
-            (clock, calls),
+            channels.signals.flusher.clone(),
+            (clock, bypass),
         )
         .await?;
-        let (discovery, found) = Discovery::new(&self.places, advertise);
+        let (discovery, found) = Discovery::new(&self.peer_sources, advertise);
         let escrow = EscrowDriver::new(
             me.clone(),
             self.roster,
             self.replication.grace,
             Arc::clone(&limiter),
-            ports.mode,
-            ports.to_membership.clone(),
+            channels.mode,
+            channels.to_membership.clone(),
             self.min_roster_by_dns,
         );
         let seed = rand::rngs::StdRng::from_os_rng().next_u64();
@@ -269,20 +269,20 @@ impl GossipThread {
             &me,
             Arc::clone(&limiter),
             message_bytes,
-            ports.older,
-            ports.inquiries,
+            channels.older,
+            channels.inquiries,
         );
         let mut replication = Replication::new(me, Arc::clone(limiter.counters()), self.replication, seed);
         replication.set_bounded(Arc::clone(escrow.shares()));
         replication.set_confirmation_patience(self.confirmation_wait);
-        let searching = discovery.run(ports.view.clone(), membership.chitchat(), clock);
-        for (suffix, found) in self.found {
-            if let (Err(error), Some(store)) = (read_in(found, &mut replication, clock), &self.store) {
-                let _ = store.set_aside(suffix, &error);
+        let discovery_task = discovery.run(channels.view.clone(), membership.chitchat(), clock);
+        for (suffix, found) in self.snapshots {
+            if let (Err(error), Some(store)) = (restore_rows(found, &mut replication, clock), &self.store) {
+                let _ = store.quarantine(suffix, &error);
             }
         }
         let mut driver = Driver {
-            flushing: None,
+            pending_flush: None,
             replication,
             escrow,
             clients,
@@ -290,25 +290,25 @@ impl GossipThread {
             sender: Sender::new(Arc::clone(&transport)),
             transport,
             inbox: inbox_sender,
-            to_membership: ports.to_membership,
-            view: ports.view,
+            to_membership: channels.to_membership,
+            view: channels.view,
             discovery: found,
-            listens: self.bounded,
-            commands: ports.commands,
-            flusher: ports.signals.flusher,
+            starts_bounded: self.is_bounded,
+            commands: channels.commands,
+            flusher: channels.signals.flusher,
             clock,
-            readiness: Readiness::new(ports.signals.ready, false, self.join_grace),
-            status: ports.status,
-            lease_health: ports.lease_health,
-            status_due: Duration::ZERO,
-            leaving: None,
+            readiness: Readiness::new(channels.signals.ready, false, self.join_grace),
+            status: channels.status,
+            lease_health: channels.lease_health,
+            next_status_at: Duration::ZERO,
+            leave_reply: None,
         };
-        driver.look_at_discovery();
+        driver.handle_discovery();
         // Aborts what is left in it when this function returns.
         let mut background = tokio::task::JoinSet::new();
-        background.spawn(searching);
-        if let Some((path, ring)) = self.follow {
-            background.spawn(key_file::follow(path, cluster_id, ring, self.envelope));
+        background.spawn(discovery_task);
+        if let Some((path, ring)) = self.watched_keys {
+            background.spawn(key_file::watch_file(path, cluster_id, ring, self.envelope));
         }
         let membership = tokio::spawn(membership.run());
         tokio::select! {
@@ -319,12 +319,12 @@ impl GossipThread {
 }
 
 /// Restores the rows of a snapshot, up to the first error.
-fn read_in(mut found: Found, replication: &mut Replication, clock: Clock) -> Result<(), SnapshotError> {
-    let written_at = found.head().written_at;
+fn restore_rows(mut reader: VerifiedSnapshot, replication: &mut Replication, clock: Clock) -> Result<(), SnapshotError> {
+    let written_at = reader.head().written_at;
     let (mut rows, mut restored) = (0, 0);
-    while let Some(some) = found.next_rows()? {
-        rows += some.len();
-        restored += replication.restore(&some, clock.now());
+    while let Some(batch) = reader.next_rows()? {
+        rows += batch.len();
+        restored += replication.restore(&batch, clock.now());
     }
     info!(%written_at, rows, restored, "counts restored from the snapshot");
     Ok(())

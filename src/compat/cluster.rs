@@ -11,7 +11,7 @@ use weir_cluster as current;
 use weir_core::UnixMillis;
 use weir_core::decide::Limiter;
 
-use crate::cluster::snapshot::{Head, Reader, SnapshotError, SnapshotReading};
+use crate::cluster::snapshot::{SnapshotHeader, Reader, SnapshotError, SnapshotStats};
 use crate::cluster::{ClusterError, ClusterHandle, DynamicSeeds, Signals};
 use crate::config::Config;
 use crate::replica::{NodeId, ReplicaId};
@@ -49,22 +49,22 @@ impl Cluster {
 }
 
 pub async fn find_advertise(config: &Config) -> Option<SocketAddr> {
-    current::find_advertise(&config.current()).await
+    current::advertise_address(&config.current()).await
 }
 
 /// The location and key of a snapshot file.
 #[derive(Clone, Debug)]
-pub struct Place(current::snapshot::Place);
+pub struct Place(current::snapshot::SnapshotFile);
 
 impl Place {
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
-        Self(current::snapshot::Place::new(path, node, identity_key))
+        Self(current::snapshot::SnapshotFile::new(path, node, identity_key))
     }
 
     #[must_use]
     pub fn of(config: &Config) -> Option<Self> {
-        current::snapshot::Place::of(&config.current()).map(Self)
+        current::snapshot::SnapshotFile::from_config(&config.current()).map(Self)
     }
 
     #[must_use]
@@ -73,10 +73,10 @@ impl Place {
     }
 
     pub fn check_folder(&self) -> io::Result<()> {
-        self.0.check_folder()
+        self.0.check_directory()
     }
 
-    pub fn draft(&self, head: &Head) -> io::Result<current::snapshot::Draft> {
+    pub fn draft(&self, head: &SnapshotHeader) -> io::Result<current::snapshot::SnapshotDraft> {
         self.0.draft(head)
     }
 
@@ -86,12 +86,12 @@ impl Place {
 }
 
 /// Writes snapshots.
-pub struct Keeper(current::snapshot::Keeper);
+pub struct Keeper(current::snapshot::SnapshotWriter);
 
 impl Keeper {
     #[must_use]
     pub fn new(place: Place, cluster: Arc<ClusterHandle>) -> Self {
-        Self(current::snapshot::Keeper::new(place.0, cluster))
+        Self(current::snapshot::SnapshotWriter::new(place.0, cluster))
     }
 
     pub async fn run(&self, interval: Duration, clock: impl Fn() -> UnixMillis) {
@@ -103,7 +103,7 @@ impl Keeper {
     }
 
     #[must_use]
-    pub fn reading(&self) -> SnapshotReading {
-        self.0.reading()
+    pub fn reading(&self) -> SnapshotStats {
+        self.0.stats()
     }
 }

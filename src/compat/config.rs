@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde_json::Value;
 use weir_config as current;
 use weir_core::replica::NodeId;
-use weir_core::{HeaderSettings, IpPrefixes, Overflow, Rule, SyncMode, Who, Windows};
+use weir_core::{HeaderSettings, IpPrefixes, OverflowPolicy, Rule, SyncMode, Selector, Windows};
 
 use super::Convert;
 use crate::config::{
     AccessLogConfig, AdminConfig, BoundedConfig, ClusterConfig, ConfigError, ConfigErrors, DnsConfig,
     KubernetesConfig, Layer, ListenerConfig, LogConfig, ProxyConfig, RatelimitConfig, ReloadConfig,
-    RouteConfig, RoutingConfig, SnapshotConfig, Surroundings, SyncConfig, TracingConfig, UpstreamConfig,
+    RouteConfig, RoutingConfig, SnapshotConfig, HostInfo, SyncConfig, TracingConfig, UpstreamConfig,
 };
 use crate::consumers::Consumer;
 
@@ -84,15 +84,15 @@ released_struct! {
         /// The rate limit headers.
         pub headers: HeaderSettings,
         /// The handling of a request under a bounded rule when the counter table is full.
-        pub overflow: Overflow,
+        pub overflow: OverflowPolicy,
         /// The prefix lengths that identify a client.
         pub ip_prefixes: IpPrefixes,
         /// The bytes of a client's name that operators see.
         pub name_bytes: usize,
         /// The clients that are exempt from all rules.
-        pub exempt: Vec<Who>,
+        pub exempt: Vec<Selector>,
         /// The clients that are rejected on all routes.
-        pub deny: Vec<Who>,
+        pub deny: Vec<Selector>,
         /// The snapshot of long windows.
         pub snapshot: Option<SnapshotConfig>,
         /// The rules, with those of the rate limit service last.
@@ -133,7 +133,7 @@ impl Config {
     /// # Errors
     /// Lists every unknown key, invalid value and contradiction. A setting that this struct has no field for is also an error.
     #[expect(clippy::needless_pass_by_value, reason = "the released signature")]
-    pub fn resolve(layer: Layer, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
+    pub fn resolve(layer: Layer, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
         Self::without_loss(&current::Config::resolve(&layer, surroundings)?, &layer)
     }
 
@@ -142,7 +142,7 @@ impl Config {
     /// # Errors
     /// Those of [`Config::resolve`] and [`Layer::from_yaml`].
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
-        Self::resolve(Layer::from_yaml(name, text)?, &Surroundings::default())
+        Self::resolve(Layer::from_yaml(name, text)?, &HostInfo::default())
     }
 
     /// Adds the listeners, routes, upstreams, rules and consumers of `others`.
@@ -150,7 +150,7 @@ impl Config {
     /// # Errors
     /// Both use the same name for different things, or the same address.
     pub fn beside(self, others: Self) -> Result<Self, ConfigErrors> {
-        current::Config::beside(self.convert(), others.convert()).map(Convert::convert)
+        current::Config::merge(self.convert(), others.convert()).map(Convert::convert)
     }
 
     /// Returns whether any rule is in bounded mode.
@@ -162,19 +162,19 @@ impl Config {
     /// Returns whether any rule shares its counters with peers.
     #[must_use]
     pub fn counts_together(&self) -> bool {
-        self.current().counts_together()
+        self.current().shares_counters()
     }
 
     /// Returns the reason why the cluster cannot switch to `mode`, if there is one.
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<String> {
-        self.current().objection_to(mode)
+        self.current().mode_conflict(mode)
     }
 
     /// Returns the reason why the runtime limits `live` are invalid in `mode`, if there is one.
     #[must_use]
     pub fn objection_to_live(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
-        self.current().objection_to_live(live, mode)
+        self.current().override_conflict(live, mode)
     }
 
     /// Parses `windows` as new limits of `rule`.
@@ -187,7 +187,7 @@ impl Config {
         windows: &[String],
         mode: SyncMode,
     ) -> Result<Windows, String> {
-        self.current().check_windows_of(rule, windows, mode)
+        self.current().check_rule_windows(rule, windows, mode)
     }
 
     #[doc(hidden)]
@@ -217,7 +217,7 @@ impl Config {
     /// Returns the keys that differ in `next` and that a reload cannot change.
     #[must_use]
     pub fn needing_restart(&self, next: &Self) -> Vec<String> {
-        self.current().needing_restart(&next.current())
+        self.current().restart_changes(&next.current())
     }
 
     /// Returns the files that each reload reads, other than the configuration file.

@@ -7,7 +7,7 @@ use weir_gateway as current;
 
 use super::Convert as _;
 use crate::config::{Config, ConfigErrors, Settings};
-use crate::gateway::{Addresses, Ending, Hangups, Look, Placement};
+use crate::gateway::{Addresses, ShutdownOutcome, ControlSignals, FileDigests, ExplicitSettings};
 use crate::proxy::FileFinding;
 use crate::ratelimit::standalone::Standalone;
 
@@ -23,20 +23,20 @@ pub struct Source {
     /// Reads the configuration again.
     pub load: Load,
     /// The state of the configuration files before they were first read.
-    pub file: Look,
+    pub file: FileDigests,
 }
 
 impl Source {
-    fn current(&self) -> current::Source {
+    fn current(&self) -> current::ConfigSource {
         let load = Arc::clone(&self.load);
-        current::Source {
+        current::ConfigSource {
             load: current_load(move || load().map(Settings::from)),
             file: self.file.clone(),
         }
     }
 }
 
-fn current_load(load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static) -> current::Load {
+fn current_load(load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static) -> current::ConfigLoader {
     Arc::new(move || load().map(|settings| settings.0))
 }
 
@@ -67,21 +67,21 @@ impl Gateway {
     /// The first configuration is invalid, an address cannot be bound, or a thread of the node has failed.
     pub fn run_with(
         load: impl Fn() -> Result<Settings, ConfigErrors> + Send + Sync + 'static,
-        files: Look,
-    ) -> anyhow::Result<Ending> {
-        let hangups = Hangups::heeded()?;
-        let source = current::Source {
+        files: FileDigests,
+    ) -> anyhow::Result<ShutdownOutcome> {
+        let hangups = ControlSignals::heeded()?;
+        let source = current::ConfigSource {
             load: current_load(load),
             file: files,
         };
-        current::Gateway::run_heeding((source.load)()?, &source, hangups)
+        current::Gateway::run_with_signals((source.load)()?, &source, hangups)
     }
 
     /// Like [`Gateway::run_with`], but starts with `config` and reloads from `source`.
     ///
     /// # Errors
     /// An address cannot be bound, or a thread of the node has failed.
-    pub fn run(config: Config, source: &Source) -> anyhow::Result<Ending> {
+    pub fn run(config: Config, source: &Source) -> anyhow::Result<ShutdownOutcome> {
         current::Gateway::run(config.convert(), &source.current())
     }
 
@@ -89,8 +89,8 @@ impl Gateway {
     ///
     /// # Errors
     /// Those of [`Gateway::run`].
-    pub fn run_heeding(config: Config, source: &Source, hangups: Hangups) -> anyhow::Result<Ending> {
-        current::Gateway::run_heeding(config.convert(), &source.current(), hangups)
+    pub fn run_heeding(config: Config, source: &Source, hangups: ControlSignals) -> anyhow::Result<ShutdownOutcome> {
+        current::Gateway::run_with_signals(config.convert(), &source.current(), hangups)
     }
 
     /// Returns the bound addresses.
@@ -116,7 +116,7 @@ impl Gateway {
 
     /// Reports not ready, and keeps serving for `proxy.drain_delay` so that load balancers notice.
     pub async fn retire(&self) {
-        self.0.retire().await;
+        self.0.begin_drain().await;
     }
 
     /// Finishes in-flight requests, sends the final counts to the peers and leaves the cluster.
@@ -128,7 +128,7 @@ impl Gateway {
 /// Validates the files and addresses that `config` references, as `weir check` does.
 #[must_use]
 pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
-    current::inspect(&config.current(), now)
+    current::preflight_check(&config.current(), now)
 }
 
 #[cfg(feature = "kubernetes")]
@@ -139,6 +139,6 @@ pub fn check_manifests(manifests: Manifests, config: &Config) -> ManifestReport 
 }
 
 #[doc(hidden)]
-pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
+pub fn run_ratelimit(service: Standalone, config: Config, placement: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
     current::run_ratelimit(service, config.convert(), placement)
 }

@@ -12,7 +12,7 @@ use weir_proxy as current;
 
 use super::Convert as _;
 use crate::config::Config;
-use crate::proxy::{AccessLog, FileFinding, OnDue, ProxyMetrics, ReloadError, ServiceAddresses};
+use crate::proxy::{AccessLog, FileFinding, GossipWaker, ProxyMetrics, ReloadError, ServiceAddresses};
 
 #[cfg(feature = "otlp")]
 type TracerError = opentelemetry_otlp::ExporterBuildError;
@@ -24,7 +24,7 @@ pub struct ProxyShared(Arc<current::ProxyShared>);
 
 impl ProxyShared {
     #[must_use]
-    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue) -> Self {
+    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: GossipWaker) -> Self {
         let config = Arc::new(Arc::unwrap_or_clone(config).convert());
         Self(Arc::new(current::ProxyShared::new(
             config, limiter, hasher, on_due,
@@ -85,7 +85,7 @@ impl Proxy {
 
     #[must_use]
     pub fn preparation(&self) -> Preparation {
-        Preparation(self.0.preparation())
+        Preparation(self.0.reloader())
     }
 
     pub fn wind_down(&self) {
@@ -99,7 +99,7 @@ impl Proxy {
 
 /// Prepares a reload on another thread.
 #[derive(Clone)]
-pub struct Preparation(current::Preparation);
+pub struct Preparation(current::Reloader);
 
 impl Preparation {
     pub fn prepare(&self, config: Config) -> Result<Successor, ReloadError> {
@@ -111,7 +111,7 @@ impl Preparation {
 
 /// A prepared configuration that is not active yet.
 pub struct Successor {
-    inner: current::Successor,
+    inner: current::NextGeneration,
     config: Arc<Config>,
 }
 
@@ -127,7 +127,7 @@ impl Successor {
     }
 
     pub async fn looked_up(&self) {
-        self.inner.looked_up().await;
+        self.inner.wait_for_dns().await;
     }
 
     pub fn publish(self) {

@@ -8,9 +8,9 @@ use weir_core::decide::Limiter;
 use weir_core::{KeyHash, Rule, UnixMillis};
 use weir_ratelimit_service as current;
 
-use crate::admission::OnDue;
+use crate::admission::GossipWaker;
 use crate::config::Config;
-use crate::ratelimit::{IsReady, NoClient, RatelimitMetrics};
+use crate::ratelimit::{ReadinessCheck, ClientLookupError, RatelimitMetrics};
 
 /// The running rate limit service.
 pub struct RatelimitService(current::RatelimitService);
@@ -19,8 +19,8 @@ impl RatelimitService {
     pub fn start(
         config: &Config,
         limiter: Arc<Limiter>,
-        on_due: OnDue,
-        is_ready: IsReady,
+        on_due: GossipWaker,
+        is_ready: ReadinessCheck,
     ) -> io::Result<Option<Self>> {
         Ok(current::RatelimitService::start(&config.current(), limiter, on_due, is_ready)?.map(Self))
     }
@@ -40,7 +40,7 @@ impl RatelimitService {
     }
 
     pub fn follower(&self) -> impl Fn(&Config) + Send + 'static {
-        let follower = self.0.follower();
+        let follower = self.0.reloader();
         move |config| follower(&config.current())
     }
 
@@ -69,8 +69,8 @@ pub struct Clients<'n> {
 }
 
 impl Clients<'_> {
-    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
-        self.with_current(|clients| clients.key_of(rule, name))
+    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
+        self.with_current(|clients| clients.resolve_key(rule, name))
     }
 
     #[must_use]
@@ -78,8 +78,8 @@ impl Clients<'_> {
         self.with_current(|clients| clients.has_counted(rule, key))
     }
 
-    fn with_current<T>(&self, query: impl FnOnce(current::Clients<'_>) -> T) -> T {
-        query(current::Clients {
+    fn with_current<T>(&self, query: impl FnOnce(current::ClientLookup<'_>) -> T) -> T {
+        query(current::ClientLookup {
             limiter: self.limiter,
             config: &self.config.current(),
             now: self.now,

@@ -6,10 +6,10 @@ use std::ops::Range;
 
 use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
-use crate::tree::{Entry, Node, Value};
+use crate::tree::{MapEntry, Node, Value};
 
 /// Most lists and sections within one another in one line.
-const LINE_DEPTH_MAX: usize = 2;
+const INLINE_DEPTH_MAX: usize = 2;
 /// Longest line that a list or section of single values is written in.
 const LINE_CHARS_MAX: usize = 100;
 
@@ -18,7 +18,7 @@ const LINE_CHARS_MAX: usize = 100;
 pub struct Item {
     origin: Origin,
     comments: Vec<String>,
-    kind: Kind,
+    kind: ItemKind,
     /// The form of this single value in a configuration file, if it has references.
     secret: Option<Box<Secret>>,
 }
@@ -56,7 +56,7 @@ impl Secret {
     }
 
     /// Returns this text followed by `other`.
-    pub fn followed_by(mut self, other: Self) -> Self {
+    pub fn concat(mut self, other: Self) -> Self {
         let offset = self.text.len();
         let moved = other.variables.into_iter();
         self.variables
@@ -67,7 +67,7 @@ impl Secret {
 }
 
 #[derive(Clone, Debug)]
-enum Kind {
+enum ItemKind {
     Text(String),
     List(Vec<Item>),
     Section(Vec<(String, Item)>),
@@ -80,12 +80,12 @@ impl Item {
         reason = "numbers and texts alike, as they come"
     )]
     pub fn text(origin: &Origin, text: impl ToString) -> Self {
-        Self::new(origin, Kind::Text(text.to_string()))
+        Self::new(origin, ItemKind::Text(text.to_string()))
     }
 
     /// A list.
     pub fn list(origin: &Origin, items: impl IntoIterator<Item = Self>) -> Self {
-        Self::new(origin, Kind::List(items.into_iter().collect()))
+        Self::new(origin, ItemKind::List(items.into_iter().collect()))
     }
 
     /// A list of single values.
@@ -115,10 +115,10 @@ impl Item {
 
     /// A section without keys yet.
     pub fn section(origin: &Origin) -> Self {
-        Self::new(origin, Kind::Section(Vec::new()))
+        Self::new(origin, ItemKind::Section(Vec::new()))
     }
 
-    fn new(origin: &Origin, kind: Kind) -> Self {
+    fn new(origin: &Origin, kind: ItemKind) -> Self {
         Self {
             origin: origin.clone(),
             comments: Vec::new(),
@@ -130,12 +130,12 @@ impl Item {
     /// A single value that a configuration file writes with references.
     #[doc(hidden)]
     pub fn secret(origin: &Origin, secret: Secret) -> Self {
-        Self::text(origin, &secret.text).or_written_as(secret)
+        Self::text(origin, &secret.text).with_references(secret)
     }
 
     /// Makes a configuration file write the equivalent `secret` instead of this single value, if it has a variable.
     #[doc(hidden)]
-    pub fn or_written_as(mut self, secret: Secret) -> Self {
+    pub fn with_references(mut self, secret: Secret) -> Self {
         self.secret = (!secret.variables.is_empty()).then(|| Box::new(secret));
         self
     }
@@ -143,27 +143,27 @@ impl Item {
     /// Replaces each single value for which `write` returns a text. `child` derives the place of a key from that of its section.
     pub(crate) fn rewrite_texts<P: Copy>(
         &mut self,
-        place: P,
+        context: P,
         child: &impl Fn(P, &str) -> Option<P>,
         write: &impl Fn(P, &Secret) -> Option<String>,
     ) {
         match &mut self.kind {
-            Kind::Text(text) => {
+            ItemKind::Text(text) => {
                 let secret = self.secret.take();
                 let secret = secret.map_or_else(|| Secret::literal(text.as_str()), |secret| *secret);
-                if let Some(written) = write(place, &secret) {
+                if let Some(written) = write(context, &secret) {
                     *text = written;
                 }
             }
-            Kind::List(items) => {
+            ItemKind::List(items) => {
                 for item in items {
-                    item.rewrite_texts(place, child, write);
+                    item.rewrite_texts(context, child, write);
                 }
             }
-            Kind::Section(entries) => {
+            ItemKind::Section(entries) => {
                 for (key, item) in entries {
-                    if let Some(place) = child(place, key) {
-                        item.rewrite_texts(place, child, write);
+                    if let Some(context) = child(context, key) {
+                        item.rewrite_texts(context, child, write);
                     }
                 }
             }
@@ -183,7 +183,7 @@ impl Item {
     /// Puts `item` under `key` of this section, in the place of what was there.
     pub fn put(&mut self, key: impl Into<String>, item: Self) {
         let key = key.into();
-        let Kind::Section(entries) = &mut self.kind else {
+        let ItemKind::Section(entries) = &mut self.kind else {
             return;
         };
         match entries.iter_mut().find(|(known, _)| *known == key) {
@@ -200,7 +200,7 @@ impl Item {
 
     /// What is under `key` of this section.
     pub fn get(&self, key: &str) -> Option<&Self> {
-        let Kind::Section(entries) = &self.kind else {
+        let ItemKind::Section(entries) = &self.kind else {
             return None;
         };
         let found = entries.iter().find(|(known, _)| known == key);
@@ -209,7 +209,7 @@ impl Item {
 
     /// Takes what is under `key` out of this section.
     pub fn take(&mut self, key: &str) -> Option<Self> {
-        let Kind::Section(entries) = &mut self.kind else {
+        let ItemKind::Section(entries) = &mut self.kind else {
             return None;
         };
         let at = entries.iter().position(|(known, _)| known == key)?;
@@ -219,8 +219,8 @@ impl Item {
     /// The values of this section, by their keys.
     pub fn entries(&self) -> impl Iterator<Item = (&str, &Self)> {
         let entries = match &self.kind {
-            Kind::Section(entries) => entries.as_slice(),
-            Kind::Text(_) | Kind::List(_) => &[],
+            ItemKind::Section(entries) => entries.as_slice(),
+            ItemKind::Text(_) | ItemKind::List(_) => &[],
         };
         entries.iter().map(|(key, item)| (key.as_str(), item))
     }
@@ -228,17 +228,17 @@ impl Item {
     /// The elements of this list; a single value is one.
     pub fn elements(&self) -> &[Self] {
         match &self.kind {
-            Kind::List(items) => items,
-            Kind::Text(_) => std::slice::from_ref(self),
-            Kind::Section(_) => &[],
+            ItemKind::List(items) => items,
+            ItemKind::Text(_) => std::slice::from_ref(self),
+            ItemKind::Section(_) => &[],
         }
     }
 
     /// This single value.
     pub fn as_text(&self) -> Option<&str> {
         match &self.kind {
-            Kind::Text(text) => Some(text),
-            Kind::List(_) | Kind::Section(_) => None,
+            ItemKind::Text(text) => Some(text),
+            ItemKind::List(_) | ItemKind::Section(_) => None,
         }
     }
 
@@ -252,39 +252,39 @@ impl Item {
     #[doc(hidden)]
     pub fn extend(&mut self, key: &str, names: impl IntoIterator<Item = String>) {
         let mut items = match self.get(key).map(|item| &item.kind) {
-            Some(Kind::List(items)) => items.clone(),
+            Some(ItemKind::List(items)) => items.clone(),
             _ => Vec::new(),
         };
         for name in names {
             let is_same =
-                |item: &Self| matches!(&item.kind, Kind::Text(text) if text.eq_ignore_ascii_case(&name));
+                |item: &Self| matches!(&item.kind, ItemKind::Text(text) if text.eq_ignore_ascii_case(&name));
             if !items.iter().any(is_same) {
                 items.push(Self::text(&self.origin, name));
             }
         }
         if !items.is_empty() {
-            self.put(key, Self::new(&self.origin, Kind::List(items)));
+            self.put(key, Self::new(&self.origin, ItemKind::List(items)));
         }
     }
 
     /// Nothing is in this list or section.
     pub fn is_empty(&self) -> bool {
         match &self.kind {
-            Kind::Text(text) => text.is_empty(),
-            Kind::List(items) => items.is_empty(),
-            Kind::Section(entries) => entries.is_empty(),
+            ItemKind::Text(text) => text.is_empty(),
+            ItemKind::List(items) => items.is_empty(),
+            ItemKind::Section(entries) => entries.is_empty(),
         }
     }
 
     /// The same as a layer of the configuration. Each part is freed as it becomes one of that.
     pub fn into_layer(self) -> Layer {
-        Layer::of(self.into_node())
+        Layer::from_root(self.into_node())
     }
 
     /// Converts it to a syntax tree.
     #[doc(hidden)]
     pub fn into_node(self) -> Node {
-        let entry = |(key, item): (String, Self)| Entry {
+        let entry = |(key, item): (String, Self)| MapEntry {
             key: key.into(),
             key_origin: item.origin.clone(),
             node: item.into_node(),
@@ -292,9 +292,9 @@ impl Item {
         Node {
             origin: self.origin,
             value: match self.kind {
-                Kind::Text(text) => Value::Scalar(text.into()),
-                Kind::List(items) => Value::List(items.into_iter().map(Self::into_node).collect()),
-                Kind::Section(entries) => Value::Map(entries.into_iter().map(entry).collect()),
+                ItemKind::Text(text) => Value::Scalar(text.into()),
+                ItemKind::List(items) => Value::List(items.into_iter().map(Self::into_node).collect()),
+                ItemKind::Section(entries) => Value::Map(entries.into_iter().map(entry).collect()),
             },
         }
     }
@@ -302,12 +302,12 @@ impl Item {
     /// The same as the text of a file: YAML, with a blank line before each of its parts.
     pub fn to_yaml(&self) -> String {
         let mut text = String::new();
-        let Kind::Section(entries) = &self.kind else {
+        let ItemKind::Section(entries) = &self.kind else {
             return text;
         };
         write_comments(&mut text, &self.comments, 0);
         for (key, item) in entries {
-            if !matches!(item.kind, Kind::Text(_)) || !item.comments.is_empty() {
+            if !matches!(item.kind, ItemKind::Text(_)) || !item.comments.is_empty() {
                 text.push('\n');
             }
             item.write_entry(&mut text, key, 0);
@@ -318,21 +318,21 @@ impl Item {
     fn write_entry(&self, text: &mut String, key: &str, indent: usize) {
         write_comments(text, &self.comments, indent);
         let _ = write!(text, "{:indent$}{}:", "", scalar(key));
-        let is_text = matches!(self.kind, Kind::Text(_));
+        let is_text = matches!(self.kind, ItemKind::Text(_));
         let fits = |line: &String| is_text || indent + key.len() + line.len() < LINE_CHARS_MAX;
-        if let Some(line) = self.in_line().filter(fits) {
+        if let Some(line) = self.to_inline().filter(fits) {
             let _ = writeln!(text, " {line}");
             return;
         }
         text.push('\n');
         match &self.kind {
-            Kind::Text(_) => {}
-            Kind::Section(entries) => {
+            ItemKind::Text(_) => {}
+            ItemKind::Section(entries) => {
                 for (key, item) in entries {
                     item.write_entry(text, key, indent + 2);
                 }
             }
-            Kind::List(items) => {
+            ItemKind::List(items) => {
                 for (at, item) in items.iter().enumerate() {
                     if at > 0 && indent == 0 {
                         text.push('\n');
@@ -347,18 +347,18 @@ impl Item {
         write_comments(text, &self.comments, indent);
         let mut inner = String::new();
         match &self.kind {
-            Kind::Section(entries) if self.in_line().is_none() || indent == 2 => {
+            ItemKind::Section(entries) if self.to_inline().is_none() || indent == 2 => {
                 for (key, item) in entries {
                     item.write_entry(&mut inner, key, indent + 2);
                 }
             }
-            Kind::List(items) if self.in_line().is_none() => {
+            ItemKind::List(items) if self.to_inline().is_none() => {
                 items
                     .iter()
                     .for_each(|item| item.write_element(&mut inner, indent + 2));
             }
             _ => {
-                let line = self.in_line().unwrap_or_default();
+                let line = self.to_inline().unwrap_or_default();
                 let _ = writeln!(inner, "{:1$}{line}", "", indent + 2);
             }
         }
@@ -371,26 +371,26 @@ impl Item {
     fn depth(&self) -> usize {
         let deepest = |depths: &mut dyn Iterator<Item = usize>| 1 + depths.max().unwrap_or(0);
         match &self.kind {
-            Kind::Text(_) => 0,
-            Kind::List(items) => deepest(&mut items.iter().map(Self::depth)),
-            Kind::Section(entries) => deepest(&mut entries.iter().map(|(_, item)| item.depth())),
+            ItemKind::Text(_) => 0,
+            ItemKind::List(items) => deepest(&mut items.iter().map(Self::depth)),
+            ItemKind::Section(entries) => deepest(&mut entries.iter().map(|(_, item)| item.depth())),
         }
     }
 
     /// The value in one line, if that is easy to read and nothing in it has a comment.
-    fn in_line(&self) -> Option<String> {
-        if self.depth() > LINE_DEPTH_MAX {
+    fn to_inline(&self) -> Option<String> {
+        if self.depth() > INLINE_DEPTH_MAX {
             return None;
         }
         let line = match &self.kind {
-            Kind::Text(text) => return Some(scalar(text)),
-            Kind::List(items) => {
-                let parts: Option<Vec<_>> = items.iter().map(Self::inner_line).collect();
+            ItemKind::Text(text) => return Some(scalar(text)),
+            ItemKind::List(items) => {
+                let parts: Option<Vec<_>> = items.iter().map(Self::to_nested_inline).collect();
                 format!("[{}]", parts?.join(", "))
             }
-            Kind::Section(entries) => {
+            ItemKind::Section(entries) => {
                 let part =
-                    |(key, item): &(String, Self)| Some(format!("{}: {}", scalar(key), item.inner_line()?));
+                    |(key, item): &(String, Self)| Some(format!("{}: {}", scalar(key), item.to_nested_inline()?));
                 let parts: Option<Vec<_>> = entries.iter().map(part).collect();
                 format!("{{{}}}", parts?.join(", "))
             }
@@ -398,15 +398,15 @@ impl Item {
         Some(line).filter(|line| line.len() < LINE_CHARS_MAX)
     }
 
-    fn inner_line(&self) -> Option<String> {
-        self.in_line().filter(|_| self.comments.is_empty())
+    fn to_nested_inline(&self) -> Option<String> {
+        self.to_inline().filter(|_| self.comments.is_empty())
     }
 }
 
 fn write_comments(text: &mut String, comments: &[String], indent: usize) {
     for line in comments.iter().flat_map(|comment| comment.lines()) {
         // What was repeated from the file may hold anything.
-        let line: String = line.chars().filter(|c| is_plain(*c)).collect();
+        let line: String = line.chars().filter(|c| is_printable(*c)).collect();
         let _ = writeln!(text, "{:indent$}# {line}", "");
     }
 }
@@ -436,7 +436,7 @@ fn quoted(text: &str) -> String {
         match c {
             '"' | '\\' => quoted.extend(['\\', c]),
             '\n' => quoted.push_str("\\n"),
-            _ if is_plain(c) => quoted.push(c),
+            _ if is_printable(c) => quoted.push(c),
             _ => {
                 let _ = write!(quoted, "\\U{:08x}", u32::from(c));
             }
@@ -447,7 +447,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Whether `c` may stand in a file as it is, and be read by a person.
-fn is_plain(c: char) -> bool {
+fn is_printable(c: char) -> bool {
     c == ' ' || c.is_ascii_graphic() || c.is_alphanumeric()
 }
 

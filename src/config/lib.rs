@@ -49,17 +49,17 @@ mod tree;
 mod warnings;
 pub mod yaml;
 
-pub use diagnostics::error::{At, ConfigError, ConfigErrors, Origin, Report, did_you_mean, nearest};
-pub use diagnostics::key_path::{KeyPath, Step};
+pub use diagnostics::error::{Location, ConfigError, ConfigErrors, Origin, ErrorCollector, did_you_mean, nearest};
+pub use diagnostics::key_path::{KeyPath, PathStep};
 pub use load::arguments::{Argument, ArgumentValues, arguments};
 pub use load::consumers_file::CONSUMERS_FILE_BYTES_MAX;
 pub use load::layer::Layer;
 pub use load::yaml_parser::{Document, FILE_BYTES_MAX, parse, parse_documents};
 pub use model::config::Config;
 pub use model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
-pub use model::limits::{KEPT_WINDOW_MIN, LimitsConfig, SnapshotConfig, TableSizeOrigin};
+pub use model::limits::{SNAPSHOT_WINDOW_MIN, LimitsConfig, SnapshotConfig, TableSizeOrigin};
 pub use model::listeners::{
-    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, addresses_conflict,
 };
 pub use model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPath, LogConfig, TracingConfig};
 pub use model::proxy::{ClientIpHeader, DownstreamConfig, HeaderCase, ProxyConfig};
@@ -71,33 +71,33 @@ pub use model::routes::basic_auth::BasicAuth;
 pub use model::routes::changes::{Changes, HeaderChanges, QueryChanges, ResponseChanges};
 pub use model::routes::external_auth::ExternalAuth;
 pub use model::routes::llm::LlmConfig;
-pub use model::routes::pattern::{Pattern, PatternError, Replacement, literal_prefix, plain_beginning};
+pub use model::routes::pattern::{Pattern, PatternError, Replacement, literal_prefix, required_prefix};
 pub use model::routes::policies::{
-    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RoutePolicies, SessionCookie,
 };
 pub use model::routes::route::{
-    FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, PartAction, PathChange, PathMatch, QueryMatch,
-    Redirect, RouteAction, RouteConfig, RouteMatch, RoutePart, RoutingConfig, UpstreamHost, UrlScheme,
+    FixedResponse, Forward, HeaderMatch, HostMatch, Mirror, SplitAction, PathChange, PathMatch, QueryMatch,
+    Redirect, RouteAction, RouteConfig, RouteMatch, WeightedAction, RoutingConfig, UpstreamHost, UrlScheme,
     ValueMatch,
 };
-pub use model::routes::template::{Circumstances, Template};
+pub use model::routes::template::{TemplateContext, Template};
 pub use model::routes::user_agents::{AgentPattern, UserAgents};
 pub use model::server::{AdminConfig, DnsConfig, ReloadConfig};
-pub use model::surroundings::Surroundings;
-pub use model::upstreams::load_balancing::{Balance, HashBy, NoBalance};
+pub use model::surroundings::HostInfo;
+pub use model::upstreams::load_balancing::{Balance, HashBy, InvalidBalance};
 pub use model::upstreams::upstream::{
     EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
     UpstreamTls,
 };
-pub use operations::cluster_digest::has_other_identities;
+pub use operations::cluster_digest::identity_keys_differ;
 pub use operations::quota::{CredentialType, QuotaOmission, QuotaRule};
 pub use reference::json_schema::json_schema;
-pub use reference::rule_object::{rule_object_schema, rule_of_object};
+pub use reference::rule_object::{rule_object_schema, rule_from_object};
 pub use sections::rules::bounded_mode::LONG_WINDOW;
 pub use text::scalars::shown;
-pub use tree::{Entry, Node, Value};
+pub use tree::{MapEntry, Node, Value};
 pub use weir_auth::pem::PemSource;
-pub use weir_rules::WithoutShare;
+pub use weir_rules::NoSharePolicy;
 pub use yaml::Bounds;
 
 #[doc(hidden)]
@@ -109,10 +109,10 @@ pub use model::extensions::Extensions;
 #[doc(hidden)]
 pub use model::rules::definition::RuleDefinition;
 #[doc(hidden)]
-pub use model::rules::headers::{headers_of_clients, headers_of_rule};
+pub use model::rules::headers::{selector_headers, rule_headers};
 #[doc(hidden)]
-pub use model::rules::selection::{Barred, Candidate, Facts, Lacking, RuleMatch, Selected, select};
+pub use model::rules::selection::{DenyReason, SelectableRule, KnownClient, OnMissingKey, RuleMatch, RuleSelection, select};
 #[doc(hidden)]
-pub use model::rules::selector::Selector;
+pub use model::rules::selector::RuleSelector;
 #[doc(hidden)]
-pub use sections::routes::values::refused_header;
+pub use sections::routes::values::header_change_error;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use crate::diagnostics::error::{At, ConfigError, Origin};
+use crate::diagnostics::error::{Location, ConfigError, Origin};
 use crate::diagnostics::key_path::KeyPath;
 
 /// One value and where it was written.
@@ -25,12 +25,12 @@ pub enum Value {
     /// A sequence.
     List(Vec<Node>),
     /// A mapping, in the order of the input.
-    Map(Vec<Entry>),
+    Map(Vec<MapEntry>),
 }
 
 /// One key of a map and its value.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct MapEntry {
     /// The key.
     pub key: Arc<str>,
     /// The position of the key.
@@ -91,7 +91,7 @@ impl Node {
     }
 
     /// The error for a value that should be a mapping.
-    pub(crate) fn no_section(&self) -> ConfigError {
+    pub(crate) fn not_a_mapping(&self) -> ConfigError {
         ConfigError::new(
             self.origin.clone(),
             format!("expected a mapping, found {}", self.kind()),
@@ -100,8 +100,8 @@ impl Node {
     }
 
     /// The place of this node under `key`.
-    pub fn at(&self, key: KeyPath) -> At {
-        At {
+    pub fn at(&self, key: KeyPath) -> Location {
+        Location {
             origin: self.origin.clone(),
             key,
         }
@@ -132,7 +132,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn get(&self, key: &str) -> Option<&Entry> {
+    pub(crate) fn get(&self, key: &str) -> Option<&MapEntry> {
         match &self.value {
             Value::Map(entries) => entries.iter().find(|entry| &*entry.key == key),
             _ => None,
@@ -153,7 +153,7 @@ impl Node {
         };
         let index = entries.iter().position(|entry| &*entry.key == *key);
         let index = index.unwrap_or_else(|| {
-            entries.push(Entry {
+            entries.push(MapEntry {
                 key: (*key).into(),
                 key_origin: node.origin.clone(),
                 node: Self::map(node.origin.clone()),
@@ -163,14 +163,14 @@ impl Node {
         entries[index].node.put(rest, node);
     }
 
-    pub(crate) fn over(self, lower: Self) -> Self {
+    pub(crate) fn merge_over(self, lower: Self) -> Self {
         match (self.value, lower.value) {
             (Value::Map(upper), Value::Map(mut under)) => {
                 for entry in upper {
                     match under.iter_mut().find(|other| other.key == entry.key) {
                         Some(other) => {
                             let below = std::mem::replace(&mut other.node, Node::map(Origin::Nowhere));
-                            other.node = entry.node.over(below);
+                            other.node = entry.node.merge_over(below);
                         }
                         None => under.push(entry),
                     }

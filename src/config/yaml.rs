@@ -28,7 +28,7 @@ pub struct Bounds {
 
 /// The bound that a text exceeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum Exceeded {
+pub enum BoundError {
     /// The length of the text.
     #[error("the file is larger than {0} bytes")]
     Size(usize),
@@ -81,7 +81,7 @@ impl Budget {
     ///
     /// # Errors
     /// The bound that is exceeded, and the line.
-    pub fn check(&mut self, text: &str) -> Result<(), (Exceeded, usize)> {
+    pub fn check(&mut self, text: &str) -> Result<(), (BoundError, usize)> {
         self.begin(text).map_err(|exceeded| (exceeded, 1))?;
         let mut events = Parser::new_from_str(text).map_while(Result::ok);
         events.try_for_each(|(event, span)| {
@@ -91,18 +91,18 @@ impl Budget {
     }
 
     /// Starts `text`, whose events are then passed to [`Self::count`].
-    pub(crate) fn begin(&mut self, text: &str) -> Result<(), Exceeded> {
+    pub(crate) fn begin(&mut self, text: &str) -> Result<(), BoundError> {
         self.open.clear();
         self.anchors.clear();
         self.bytes += text.len();
         if self.bytes > self.bounds.bytes {
-            return Err(Exceeded::Size(self.bounds.bytes));
+            return Err(BoundError::Size(self.bounds.bytes));
         }
         Ok(())
     }
 
     /// Counts an event before the reader acts on it.
-    pub(crate) fn count(&mut self, event: &Event<'_>) -> Result<(), Exceeded> {
+    pub(crate) fn count(&mut self, event: &Event<'_>) -> Result<(), BoundError> {
         let one = |bytes| Extent {
             values: 1,
             bytes,
@@ -137,7 +137,7 @@ impl Budget {
         }
     }
 
-    fn finish(&mut self, anchor: usize, extent: Extent) -> Result<(), Exceeded> {
+    fn finish(&mut self, anchor: usize, extent: Extent) -> Result<(), BoundError> {
         self.add_values(1)?;
         if anchor > 0 {
             // Readers keep a copy of each anchored value, which shares its text.
@@ -156,31 +156,31 @@ impl Budget {
         }
     }
 
-    fn copy(&mut self, values: usize, bytes: usize) -> Result<(), Exceeded> {
+    fn copy(&mut self, values: usize, bytes: usize) -> Result<(), BoundError> {
         self.add_values(values)?;
         self.copied.values += values;
         self.copied.bytes += bytes;
         let bytes_max = COPIED_BYTES_MAX.min(self.bounds.bytes.saturating_mul(COPIED_BYTES_FACTOR));
         if self.copied.values > COPIED_VALUES_MAX {
-            Err(Exceeded::Values(COPIED_VALUES_MAX))
+            Err(BoundError::Values(COPIED_VALUES_MAX))
         } else if bytes > 0 && self.copied.bytes > bytes_max {
-            Err(Exceeded::AliasText(bytes_max))
+            Err(BoundError::AliasText(bytes_max))
         } else {
             Ok(())
         }
     }
 
-    fn add_values(&mut self, values: usize) -> Result<(), Exceeded> {
+    fn add_values(&mut self, values: usize) -> Result<(), BoundError> {
         self.values += values;
         if self.values > self.bounds.nodes {
-            return Err(Exceeded::Values(self.bounds.nodes));
+            return Err(BoundError::Values(self.bounds.nodes));
         }
         Ok(())
     }
 
-    fn check_depth(&self, added: usize) -> Result<(), Exceeded> {
+    fn check_depth(&self, added: usize) -> Result<(), BoundError> {
         if self.open.len() + added > DEPTH_MAX {
-            return Err(Exceeded::Depth);
+            return Err(BoundError::Depth);
         }
         Ok(())
     }
@@ -219,7 +219,7 @@ mod tests {
         nodes: 200,
     };
 
-    fn check(text: &str) -> Result<(), Exceeded> {
+    fn check(text: &str) -> Result<(), BoundError> {
         Budget::new(SMALL).check(text).map_err(|(exceeded, _)| exceeded)
     }
 
@@ -236,11 +236,11 @@ mod tests {
         let aliased = |levels| format!("[&a {}, {}]", nested(32, "x"), nested(levels, "*a"));
         let list = |items: usize| nested(1, &"a,".repeat(items));
         for (within, beyond, exceeded) in [
-            ("x".repeat(1000), "x".repeat(1001), Exceeded::Size(1000)),
-            (nested(64, "x"), nested(65, "x"), Exceeded::Depth),
-            (aliased(31), aliased(32), Exceeded::Depth),
-            (list(199), list(200), Exceeded::Values(200)),
-            (repeated(500, 16), repeated(500, 17), Exceeded::AliasText(8000)),
+            ("x".repeat(1000), "x".repeat(1001), BoundError::Size(1000)),
+            (nested(64, "x"), nested(65, "x"), BoundError::Depth),
+            (aliased(31), aliased(32), BoundError::Depth),
+            (list(199), list(200), BoundError::Values(200)),
+            (repeated(500, 16), repeated(500, 17), BoundError::AliasText(8000)),
         ] {
             assert_eq!((check(&within), check(&beyond)), (Ok(()), Err(exceeded)));
         }
@@ -250,7 +250,7 @@ mod tests {
     fn the_texts_of_one_input_share_a_budget() {
         let (mut budget, text) = (Budget::new(SMALL), repeated(200, 30));
         assert_eq!(budget.check(&text), Ok(()));
-        assert_eq!(budget.check(&text), Err((Exceeded::AliasText(8000), 1)));
+        assert_eq!(budget.check(&text), Err((BoundError::AliasText(8000), 1)));
     }
 
     #[test]

@@ -15,7 +15,7 @@ pub(crate) fn now() -> Instant {
 }
 
 /// What people read in a Lease: the time of day with six places, as its `MicroTime` wants it.
-pub(crate) fn time_of_day() -> String {
+pub(crate) fn timestamp() -> String {
     let micros = i64::try_from(since_epoch().as_micros()).unwrap_or(i64::MAX);
     format!(
         "{:.6}",

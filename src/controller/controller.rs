@@ -11,28 +11,28 @@ use thiserror::Error;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::timeout;
-use weir_kubernetes::{Answer, Kind, Name, Objects};
+use weir_kubernetes::{Translation, Kind, Name, Objects};
 use weir_telemetry::log::{error, warn};
 
-use crate::client::{AccessError, Api};
-use crate::leader_election::Lease;
+use crate::client::{ClientError, Api};
+use crate::leader_election::Elector;
 use crate::metrics::ApiserverMetrics;
 use crate::options::Options;
-use crate::reconciler::{Answered, OnObjects, hand_over};
+use crate::reconciler::{Reconciled, TranslateFn, reconcile};
 use crate::reflector::{
-    CopyFile, Fetcher, Follower, Known, Loader, Mirror, NEWS_MAX, OnReferences, Source, Standing, publisher,
+    ObjectCache, Fetcher, Watcher, Snapshot, ReferenceLoader, Store, EVENTS_MAX, ReferencesFn, WatchSource, SyncState, publisher,
 };
-use crate::status_writer::{Owned, Record, Writer};
+use crate::status_writer::{Ownership, WriteHistory, StatusWriter};
 
 /// Longest time that a stop waits for the lease to be given up.
-const GIVE_UP_MAX: Duration = Duration::from_secs(3);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Why the API server is not talked to.
 #[derive(Debug, Error)]
-pub enum AttendError {
+pub enum StartError {
     /// There is no way to it.
     #[error("{0}")]
-    Access(#[from] AccessError),
+    Client(#[from] ClientError),
     /// The system gives no thread.
     #[error("failed to start the API server client thread: {0}")]
     Thread(#[from] io::Error),
@@ -41,10 +41,10 @@ pub enum AttendError {
 /// A running thread, which ends when this is dropped.
 #[derive(Debug)]
 pub struct Handle {
-    standing: watch::Receiver<Standing>,
+    sync_state: watch::Receiver<SyncState>,
     metrics: Arc<ApiserverMetrics>,
-    resigned: Arc<Notify>,
-    stale: Arc<Notify>,
+    resign: Arc<Notify>,
+    refresh: Arc<Notify>,
     stop: oneshot::Sender<()>,
     /// Closes when the thread has ended.
     ended: oneshot::Receiver<()>,
@@ -53,8 +53,8 @@ pub struct Handle {
 impl Handle {
     /// What the objects in use rest on. They were handed over before it says so.
     #[must_use]
-    pub fn standing(&self) -> watch::Receiver<Standing> {
-        self.standing.clone()
+    pub fn sync_state(&self) -> watch::Receiver<SyncState> {
+        self.sync_state.clone()
     }
 
     /// What is counted.
@@ -65,12 +65,12 @@ impl Handle {
 
     /// Hands over the objects again, although they have not changed.
     pub fn refresh(&self) {
-        self.stale.notify_one();
+        self.refresh.notify_one();
     }
 
     /// Gives up the lease, so that another node writes at once, and goes on to follow the objects.
     pub fn resign(&self) {
-        self.resigned.notify_one();
+        self.resign.notify_one();
     }
 
     /// Gives up the lease, so that another node writes at once, and ends.
@@ -80,18 +80,18 @@ impl Handle {
     }
 }
 
-/// Starts to follow all objects, on a thread of its own. `on_objects` is called with all of them when they are known and
+/// Starts to follow all objects, on a thread of its own. `translate` is called with all of them when they are known and
 /// whenever they have changed, and never twice at a time; it may take its time, and the changes meanwhile come together. The
 /// statuses and Services that it returns are written; whoever called takes the configuration out before. Of all Secrets and
 /// `ConfigMap`s, only those that `references` returns are loaded.
 ///
 /// # Errors
 /// The access cannot be used, or there is no thread. An API server that does not answer is no error.
-pub fn attend(
+pub fn start_controller(
     options: Options,
     references: impl Fn(&Objects) -> BTreeSet<(Kind, Name)> + Send + 'static,
-    on_objects: impl Fn(Objects) -> Answer + Send + Sync + 'static,
-) -> Result<Handle, AttendError> {
+    translate: impl Fn(Objects) -> Translation + Send + Sync + 'static,
+) -> Result<Handle, StartError> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let client = {
         let _entered = runtime.enter();
@@ -106,20 +106,20 @@ pub fn attend(
         }
     };
     let metrics = Arc::new(ApiserverMetrics::default());
-    let (standing_sender, standing) = watch::channel(Standing::default());
-    let resigned = Arc::new(Notify::new());
-    let stale = Arc::new(Notify::new());
+    let (state_sender, sync_state) = watch::channel(SyncState::default());
+    let resign = Arc::new(Notify::new());
+    let refresh = Arc::new(Notify::new());
     let (stop, stopped) = oneshot::channel();
     let (end, ended) = oneshot::channel();
-    let thread = Thread {
+    let thread = Controller {
         options,
         api,
-        on_objects: Arc::new(on_objects),
+        translate: Arc::new(translate),
         references: Box::new(references),
         metrics: Arc::clone(&metrics),
-        standing: standing_sender,
-        resigned: Arc::clone(&resigned),
-        stale: Arc::clone(&stale),
+        sync_state: state_sender,
+        resign: Arc::clone(&resign),
+        refresh: Arc::clone(&refresh),
     };
     let body = move || {
         let run = AssertUnwindSafe(|| runtime.block_on(thread.run(stopped)));
@@ -135,114 +135,114 @@ pub fn attend(
         .name("weir-apiserver".to_owned())
         .spawn(body)?;
     Ok(Handle {
-        standing,
+        sync_state,
         metrics,
-        resigned,
-        stale,
+        resign,
+        refresh,
         stop,
         ended,
     })
 }
 
 /// What the thread is told before it starts.
-struct Thread {
+struct Controller {
     options: Options,
     api: Api,
-    on_objects: OnObjects,
-    references: OnReferences,
+    translate: TranslateFn,
+    references: ReferencesFn,
     metrics: Arc<ApiserverMetrics>,
-    standing: watch::Sender<Standing>,
-    resigned: Arc<Notify>,
-    stale: Arc<Notify>,
+    sync_state: watch::Sender<SyncState>,
+    resign: Arc<Notify>,
+    refresh: Arc<Notify>,
 }
 
-impl Thread {
+impl Controller {
     async fn run(self, stopped: oneshot::Receiver<()>) {
-        let (namespace, pace) = (&self.options.namespace, self.options.pace);
-        let writing = self.options.writing.as_ref();
-        let copy = self.options.copy.map(CopyFile);
-        let sources = Source::all(&self.options.namespaces, namespace);
-        let (news_sender, news) = mpsc::channel(NEWS_MAX);
-        let followers = sources.iter().map(|source| {
+        let (namespace, timing) = (&self.options.namespace, self.options.timing);
+        let leader = self.options.leader.as_ref();
+        let cache = self.options.cache_file.map(ObjectCache);
+        let sources = WatchSource::all(&self.options.namespaces, namespace);
+        let (event_sender, events) = mpsc::channel(EVENTS_MAX);
+        let watchers = sources.iter().map(|source| {
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
-            Follower::new(source.clone(), api, pace, metrics, news_sender.clone()).run()
+            Watcher::new(source.clone(), api, timing, metrics, event_sender.clone()).run()
         });
-        let following = join_all(followers.collect::<Vec<_>>());
-        let (known_sender, known) = watch::channel(Arc::new(Known::default()));
-        let (answer_sender, answers) = watch::channel(Answered::default());
-        let (fetches, due) = mpsc::unbounded_channel();
+        let watching = join_all(watchers.collect::<Vec<_>>());
+        let (snapshot_sender, snapshots) = watch::channel(Arc::new(Snapshot::default()));
+        let (result_sender, results) = watch::channel(Reconciled::default());
+        let (fetches, fetch_queue) = mpsc::unbounded_channel();
         let fetcher = Fetcher {
             api: self.api.clone(),
-            pace,
+            timing,
             metrics: Arc::clone(&self.metrics),
-            news: news_sender.clone(),
+            events: event_sender.clone(),
         };
-        let loader = Loader {
+        let loader = ReferenceLoader {
             references: self.references,
             fetches,
         };
-        let gathering = publisher::gather(
-            (Mirror::new(sources), loader),
-            news,
-            known_sender,
-            copy.clone(),
-            pace,
+        let publishing = publisher::publish(
+            (Store::new(sources), loader),
+            events,
+            snapshot_sender,
+            cache.clone(),
+            timing,
             Arc::clone(&self.metrics),
         );
-        let handing_over = hand_over(
-            known.clone(),
-            (self.on_objects, self.stale),
-            answer_sender,
-            self.standing,
+        let reconciling = reconcile(
+            snapshots.clone(),
+            (self.translate, self.refresh),
+            result_sender,
+            self.sync_state,
             Arc::clone(&self.metrics),
         );
-        let copying = publisher::keep_copy(known.clone(), copy, pace);
-        let (tenure_sender, tenure) = watch::channel(None);
-        let mut lease = writing.map(|writing| {
-            let place = (namespace.as_str(), writing.lease.as_str());
+        let caching = publisher::update_cache(snapshots.clone(), cache, timing);
+        let (until_sender, lease_until) = watch::channel(None);
+        let mut lease = leader.map(|leader| {
+            let lease_name = (namespace.as_str(), leader.lease.as_str());
             let (api, metrics) = (self.api.clone(), Arc::clone(&self.metrics));
-            Lease::new(api, place, writing.node.clone(), pace, metrics, tenure_sender)
+            Elector::new(api, lease_name, leader.identity.clone(), timing, metrics, until_sender)
         });
 
-        let contending = async {
+        let electing = async {
             if let Some(lease) = &mut lease {
                 tokio::select! {
-                    () = lease.contend() => {}
-                    () = self.resigned.notified() => {}
+                    () = lease.campaign() => {}
+                    () = self.resign.notified() => {}
                 }
-                lease.give_up().await;
+                lease.release().await;
             }
             std::future::pending::<()>().await;
         };
-        let owned = Owned {
+        let owned = Ownership {
             namespace: namespace.clone(),
-            owner: writing.map(|one| one.owner.clone()).unwrap_or_default(),
-            labels: writing.map(|one| one.service_labels.clone()).unwrap_or_default(),
+            owner: leader.map(|one| one.owner.clone()).unwrap_or_default(),
+            labels: leader.map(|one| one.service_labels.clone()).unwrap_or_default(),
         };
-        let writer = Writer {
+        let writer = StatusWriter {
             api: self.api.clone(),
-            owned,
-            pace,
+            ownership: owned,
+            timing,
             metrics: Arc::clone(&self.metrics),
-            known,
-            answers,
-            tenure,
-            record: Record::default(),
-            reporter: writing.map(|one| one.node.clone()).unwrap_or_default(),
+            snapshots,
+            results,
+            lease_until,
+            history: WriteHistory::default(),
+            reporter: leader.map(|one| one.identity.clone()).unwrap_or_default(),
         };
         // None of them ends by itself.
         tokio::select! {
             _ = stopped => {}
-            _ = following => {}
-            () = fetcher.run(due) => {}
-            () = gathering => {}
-            () = handing_over => {}
-            () = copying => {}
-            () = contending => {}
+            _ = watching => {}
+            () = fetcher.run(fetch_queue) => {}
+            () = publishing => {}
+            () = reconciling => {}
+            () = caching => {}
+            () = electing => {}
             () = writer.run() => {}
         }
         if let Some(lease) = &mut lease
-            && timeout(GIVE_UP_MAX, lease.give_up()).await.is_err()
+            && timeout(RELEASE_TIMEOUT, lease.release()).await.is_err()
         {
             warn!("timed out releasing the leader election Lease; another node takes over when it expires");
         }

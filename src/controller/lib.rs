@@ -1,6 +1,6 @@
 //! The Kubernetes controller: watches objects, and writes statuses, Events and Services.
 //!
-//! `weir-kubernetes` interprets the objects. Start at [`attend`], which runs this crate on a dedicated thread and takes that
+//! `weir-kubernetes` interprets the objects. Start at [`start_controller`], which runs this crate on a dedicated thread and takes that
 //! translation as an argument.
 //!
 //! - `options`: the resources to watch, and the timeouts.
@@ -25,8 +25,8 @@ mod status_writer;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Access, AccessError};
-pub use controller::{AttendError, Handle, attend};
+pub use client::{ClientConfig, ClientError};
+pub use controller::{StartError, Handle, start_controller};
 pub use metrics::ApiserverMetrics;
-pub use options::{Options, Pace, Writing};
-pub use reflector::Standing;
+pub use options::{Options, Timing, LeaderOptions};
+pub use reflector::SyncState;

@@ -14,13 +14,13 @@ use crate::client::ErrorKind;
 /// Counters of the talk with the API server.
 #[derive(Debug, Default)]
 pub struct ApiserverMetrics {
-    restarts: [AtomicU64; Kind::ALL.len()],
-    statuses: AtomicU64,
-    services: AtomicU64,
+    watch_restarts: [AtomicU64; Kind::ALL.len()],
+    status_writes: AtomicU64,
+    service_writes: AtomicU64,
     /// By what the request was about. Few, and never on the way of a client's request.
     errors: Mutex<BTreeMap<(&'static str, ErrorKind), u64>>,
-    is_writer: AtomicBool,
-    has_copy: AtomicBool,
+    is_leader: AtomicBool,
+    uses_cache: AtomicBool,
     forbidden: Mutex<BTreeSet<Kind>>,
     /// Sorted by kind and name.
     unenforced: Mutex<Vec<Unenforced>>,
@@ -37,13 +37,13 @@ impl ApiserverMetrics {
             "kubernetes_writer",
             &[],
             "Whether this node is the elected leader that writes statuses and Services",
-            |it, to| to.one(it.is_writer.load(Relaxed)),
+            |it, to| to.one(it.is_leader.load(Relaxed)),
         ),
         gauge(
             "kubernetes_copy_in_use",
             &[],
             "Whether resources are served from the object cache because they could not be listed",
-            |it, to| to.one(it.has_copy.load(Relaxed)),
+            |it, to| to.one(it.uses_cache.load(Relaxed)),
         ),
         gauge(
             "kubernetes_unenforced",
@@ -53,7 +53,7 @@ impl ApiserverMetrics {
                 let unenforced = locked(&it.unenforced);
                 for kind in Kind::ALL {
                     let count = unenforced.iter().filter(|one| one.kind == kind).count();
-                    to.of([kind.resource().plural], count as u64);
+                    to.labeled([kind.resource().plural], count as u64);
                 }
             },
         ),
@@ -68,8 +68,8 @@ impl ApiserverMetrics {
             &["objects"],
             "Watch restarts, by resource type",
             |it, to| {
-                for (kind, count) in Kind::ALL.into_iter().zip(&it.restarts) {
-                    to.of([kind.resource().plural], count.load(Relaxed));
+                for (kind, count) in Kind::ALL.into_iter().zip(&it.watch_restarts) {
+                    to.labeled([kind.resource().plural], count.load(Relaxed));
                 }
             },
         ),
@@ -77,13 +77,13 @@ impl ApiserverMetrics {
             "kubernetes_statuses_written",
             &[],
             "Resource status updates written by this node",
-            |it, to| to.one(it.statuses.load(Relaxed)),
+            |it, to| to.one(it.status_writes.load(Relaxed)),
         ),
         counter(
             "kubernetes_services_written",
             &[],
             "Services created, updated or deleted by this node",
-            |it, to| to.one(it.services.load(Relaxed)),
+            |it, to| to.one(it.service_writes.load(Relaxed)),
         ),
         counter(
             "kubernetes_errors",
@@ -91,7 +91,7 @@ impl ApiserverMetrics {
             "Failed API server requests, by resource type and error",
             |it, to| {
                 for ((objects, kind), count) in &*locked(&it.errors) {
-                    to.of([*objects, kind.label()], *count);
+                    to.labeled([*objects, kind.label()], *count);
                 }
             },
         ),
@@ -130,30 +130,30 @@ impl ApiserverMetrics {
         }
     }
 
-    pub(crate) fn restarted(&self, kind: Kind) {
-        if let Some(at) = Kind::ALL.iter().position(|other| *other == kind) {
-            self.restarts[at].fetch_add(1, Relaxed);
+    pub(crate) fn record_restart(&self, kind: Kind) {
+        if let Some(index) = Kind::ALL.iter().position(|other| *other == kind) {
+            self.watch_restarts[index].fetch_add(1, Relaxed);
         }
     }
 
-    pub(crate) fn wrote_status(&self) {
-        self.statuses.fetch_add(1, Relaxed);
+    pub(crate) fn record_status(&self) {
+        self.status_writes.fetch_add(1, Relaxed);
     }
 
-    pub(crate) fn wrote_service(&self) {
-        self.services.fetch_add(1, Relaxed);
+    pub(crate) fn record_service(&self) {
+        self.service_writes.fetch_add(1, Relaxed);
     }
 
     /// A request about `objects` failed.
-    pub(crate) fn failed(&self, objects: &'static str, kind: ErrorKind) {
+    pub(crate) fn record_error(&self, objects: &'static str, kind: ErrorKind) {
         *locked(&self.errors).entry((objects, kind)).or_default() += 1;
     }
 
-    pub(crate) fn set_writer(&self, is_writer: bool) {
-        self.is_writer.store(is_writer, Relaxed);
+    pub(crate) fn set_leader(&self, is_leader: bool) {
+        self.is_leader.store(is_leader, Relaxed);
     }
 
     pub(crate) fn set_cache_in_use(&self, is_in_use: bool) {
-        self.has_copy.store(is_in_use, Relaxed);
+        self.uses_cache.store(is_in_use, Relaxed);
     }
 }

@@ -4,59 +4,59 @@ use std::sync::Arc;
 
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use weir_kubernetes::{Answer, Objects};
+use weir_kubernetes::{Translation, Objects};
 use weir_telemetry::log::error;
 
 use crate::metrics::ApiserverMetrics;
-use crate::reflector::{Known, Standing};
+use crate::reflector::{Snapshot, SyncState};
 
 /// What was answered for the objects, and whether these were known as they were.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Answered {
-    pub(crate) answer: Arc<Answer>,
+pub(crate) struct Reconciled {
+    pub(crate) desired: Arc<Translation>,
     pub(crate) is_current: bool,
 }
 
 /// Told of all objects, returns what they come to.
-pub(crate) type OnObjects = Arc<dyn Fn(Objects) -> Answer + Send + Sync>;
+pub(crate) type TranslateFn = Arc<dyn Fn(Objects) -> Translation + Send + Sync>;
 
 /// Hands over what is `known` whenever it changed, and passes on what is answered.
-pub(crate) async fn hand_over(
-    mut known: watch::Receiver<Arc<Known>>,
-    (on_objects, stale): (OnObjects, Arc<Notify>),
-    answers: watch::Sender<Answered>,
-    standing: watch::Sender<Standing>,
+pub(crate) async fn reconcile(
+    mut snapshots: watch::Receiver<Arc<Snapshot>>,
+    (translate, refresh): (TranslateFn, Arc<Notify>),
+    results: watch::Sender<Reconciled>,
+    sync_state: watch::Sender<SyncState>,
     metrics: Arc<ApiserverMetrics>,
 ) {
-    let mut edition = None;
+    let mut revision = None;
     loop {
         tokio::select! {
-            changed = known.changed() => if changed.is_err() { return },
-            () = stale.notified(), if edition.is_some() => edition = None,
+            changed = snapshots.changed() => if changed.is_err() { return },
+            () = refresh.notified(), if revision.is_some() => revision = None,
         }
-        let now = Arc::clone(&known.borrow_and_update());
-        let footing = now.footing;
-        let mut answer = Arc::clone(&answers.borrow().answer);
-        if edition != Some(footing.edition) {
-            let (on_objects, objects) = (Arc::clone(&on_objects), now.objects.clone());
+        let snapshot = Arc::clone(&snapshots.borrow_and_update());
+        let meta = snapshot.meta;
+        let mut desired = Arc::clone(&results.borrow().desired);
+        if revision != Some(meta.revision) {
+            let (translate, objects) = (Arc::clone(&translate), snapshot.objects.clone());
             // It may take a while, and the lease has to be renewed.
-            match spawn_blocking(move || on_objects(objects)).await {
+            match spawn_blocking(move || translate(objects)).await {
                 Ok(fresh) => {
                     metrics.set_unenforced(&fresh.unenforced);
-                    answer = Arc::new(fresh);
+                    desired = Arc::new(fresh);
                 }
                 Err(error) => {
                     error!(%error, "failed to translate Kubernetes resources; retrying on the next change");
                     continue;
                 }
             }
-            edition = Some(footing.edition);
+            revision = Some(meta.revision);
         }
-        answers.send_replace(Answered {
-            answer,
-            is_current: footing.is_current,
+        results.send_replace(Reconciled {
+            desired,
+            is_current: meta.is_current,
         });
-        metrics.set_cache_in_use(footing.standing == Standing::Copy);
-        standing.send_replace(footing.standing);
+        metrics.set_cache_in_use(meta.sync_state == SyncState::Cached);
+        sync_state.send_replace(meta.sync_state);
     }
 }

@@ -22,7 +22,7 @@ pub type RowCounts = Vec<RowCount>;
 
 /// How the snapshots of a node went so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SnapshotReading {
+pub struct SnapshotStats {
     /// Snapshots written.
     pub written: u64,
     /// Snapshots that failed.

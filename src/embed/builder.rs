@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use weir_config::{Config, Layer, Origin, SecretSources, Surroundings};
+use weir_config::{Config, Layer, Origin, SecretSources, HostInfo};
 
 use crate::node::{Node, Topology};
 use crate::{Error, RateLimiter};
@@ -28,8 +28,8 @@ pub struct Builder {
     /// The rule and the entry for its `overrides`.
     tiers: Vec<(String, Value)>,
     refundable: Vec<String>,
-    used: Vec<String>,
-    file: Option<String>,
+    used_rules: Vec<String>,
+    config_yaml: Option<String>,
     topology: Topology,
 }
 
@@ -56,8 +56,8 @@ impl Builder {
             rules: Vec::new(),
             tiers: Vec::new(),
             refundable: Vec::new(),
-            used: Vec::new(),
-            file: None,
+            used_rules: Vec::new(),
+            config_yaml: None,
             topology,
         }
     }
@@ -101,7 +101,7 @@ impl Builder {
     /// Declares the rules that the application uses, if it shares a configuration with gateway nodes. [`Builder::start`] fails
     /// unless all of them exist and can be enforced, and accepts any other rules.
     pub fn uses(mut self, rules: impl IntoIterator<Item: Into<String>>) -> Self {
-        self.used.extend(rules.into_iter().map(Into::into));
+        self.used_rules.extend(rules.into_iter().map(Into::into));
         self
     }
 
@@ -112,7 +112,7 @@ impl Builder {
     /// except for their password hashes, JWT keys and log filter.
     /// Secrets can be written as `${NAME}` or `${file:PATH}`; those of unused sections need not be available.
     pub fn config(mut self, yaml: impl Into<String>) -> Self {
-        self.file = Some(yaml.into());
+        self.config_yaml = Some(yaml.into());
         self
     }
 
@@ -162,7 +162,7 @@ impl Builder {
     /// [`Error::UnsupportedRule`] for a rule that only the gateway can enforce. A cluster node can share the gateway's rules, so it
     /// fails only if the rule is listed in [`Builder::uses`] or no other rule works, and logs a warning otherwise.
     pub async fn start(mut self) -> Result<RateLimiter, Error> {
-        let (topology, used) = (self.topology, std::mem::take(&mut self.used));
+        let (topology, used) = (self.topology, std::mem::take(&mut self.used_rules));
         let config = self.resolve()?;
         validate_discovery(&config, topology)?;
         let node = Arc::new(Node::start(config, topology, &used).await?);
@@ -175,7 +175,7 @@ impl Builder {
         if self.topology == Topology::Local {
             layer.set(&["cluster", "gossip"], Origin::Nowhere, LOCAL_ADDRESS);
         }
-        if let Some(yaml) = &self.file {
+        if let Some(yaml) = &self.config_yaml {
             layer = Layer::from_yaml("Builder::config", yaml)?.over(layer);
         }
         self.extend_rules()?;
@@ -183,14 +183,14 @@ impl Builder {
             let rules = json!({"rules": self.rules}).to_string();
             layer = Layer::from_yaml("Builder::rule", &rules)?.over(layer);
         }
-        let surroundings = Surroundings {
+        let surroundings = HostInfo {
             pod_ip: std::env::var("POD_IP").ok().and_then(|text| text.parse().ok()),
-            ..Surroundings::default()
+            ..HostInfo::default()
         };
         let mut layer = self.settings.over(layer);
         let sources = SecretSources {
-            variable: &weir_node::secrets::variable,
-            file: &weir_node::secrets::file,
+            variable: &weir_node::secrets::read_env,
+            file: &weir_node::secrets::read_file,
         };
         // An application that shares the gateway's file does not need the gateway's other secrets.
         let is_unused = |key: &str| {

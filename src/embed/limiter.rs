@@ -67,12 +67,12 @@ impl RateLimiter {
     /// # Errors
     /// [`Error::UnknownRule`] or [`Error::UnsupportedRule`].
     pub fn counts_of(&self, rule: &str) -> Result<Counts, Error> {
-        let (rule, readings) = (self.node.rules.get(rule)?, self.node.member.monitor().rules());
+        let (rule, stats) = (self.node.rules.get(rule)?, self.node.member.monitor().rule_stats());
         let tiers = rule.tiers.values().chain([&rule.base]);
         let mut counts = Counts::default();
-        for reading in tiers.filter_map(|tier| readings.get(&tier.rule.name)) {
-            counts.admitted += reading.admitted.unwrap_or(0);
-            counts.denied += reading.denied.values().sum::<u64>();
+        for rule_stats in tiers.filter_map(|tier| stats.get(&tier.rule.name)) {
+            counts.admitted += rule_stats.admitted.unwrap_or(0);
+            counts.denied += rule_stats.denied.values().sum::<u64>();
         }
         Ok(counts)
     }

@@ -10,7 +10,7 @@ use weir_config::Config;
 use weir_core::decide::{Charge, Decision, Limiter, Outcome, Reservation, Rules, WindowState};
 use weir_core::{Hits, Rule, SyncMode, UnixMillis};
 use weir_node::admission::Slots;
-use weir_node::{Announcement, Decider, DecisionCounts, Pending, RuleCounters, Sources, Startup, WaitBudget};
+use weir_node::{Announcement, Decider, DecisionCounts, PendingDecision, RuleCounters, MonitorSources, Startup, WaitBudget};
 use weir_telemetry::clock::wall_clock;
 
 use crate::Error;
@@ -24,7 +24,7 @@ pub(crate) struct Node {
     pub(crate) config: Config,
     pub(crate) rules: RuleSet,
     /// The configured rules and tiers. Runtime changes keep their places.
-    places: Rules,
+    indexed_rules: Rules,
     /// Whether the cost of some rule is known only after the request.
     has_holds: bool,
     pub(crate) member: weir_node::Node,
@@ -49,19 +49,19 @@ pub(crate) enum Topology {
 #[expect(clippy::large_enum_variant, reason = "the large variant is the common one")]
 pub(crate) enum Attempt {
     /// The decision is final.
-    Decided(Verdict),
+    Decided(FinalDecision),
     /// [`Node::finish`] must continue.
     Pending(Box<Wait>),
 }
 
 /// The step for which a request has to wait.
 pub(crate) enum Wait {
-    Decision(Pending),
-    Announcement(Verdict, Announcement),
+    Decision(PendingDecision),
+    Announcement(FinalDecision, Announcement),
 }
 
 /// A final decision, with the resources of an admitted request.
-pub(crate) struct Verdict {
+pub(crate) struct FinalDecision {
     pub(crate) decision: Decision,
     pub(crate) slots: Slots,
     pub(crate) hold: Option<Box<Hold>>,
@@ -85,22 +85,22 @@ impl Node {
             &config,
             config.limits.rules.iter().map(|it| it.rule.clone()).collect(),
         );
-        let places = startup.limiter().rules();
-        let rules = RuleSet::new(&places, &config);
+        let indexed_rules = startup.limiter().rules();
+        let rules = RuleSet::new(&indexed_rules, &config);
         rules.validate(used, topology == Topology::Cluster)?;
 
         let counts = Arc::new(DecisionCounts::new(COUNT_SHARDS));
-        let mut sources = Sources::default();
+        let mut sources = MonitorSources::default();
         sources.decisions.push(Arc::clone(&counts));
         let member = match topology {
             Topology::Cluster => startup
                 .join(&mut config, None, sources)
                 .await
-                .map_err(add_remedy)?,
-            Topology::Local => startup.isolate(&config, sources)?,
+                .map_err(add_bind_hint)?,
+            Topology::Local => startup.start_isolated(&config, sources)?,
         };
         let (limiter, cluster) = (member.limiter(), member.cluster());
-        if config.counts_together() {
+        if config.shares_counters() {
             cluster.wait_ready().await?;
         }
         cluster.set_missing(&[]).await?;
@@ -111,16 +111,16 @@ impl Node {
         let decider = Decider::new(
             &config,
             Arc::clone(limiter),
-            Arc::clone(member.on_due()),
+            Arc::clone(member.gossip_waker()),
             Arc::clone(&counts),
         );
-        let has_holds = places.iter().any(|(_, rule)| rule.options.hits.is_known_later());
+        let has_holds = indexed_rules.iter().any(|(_, rule)| rule.options.hits.is_known_later());
         Ok(Self {
-            is_used_without_slots: places.iter().map(|_| AtomicBool::new(false)).collect(),
+            is_used_without_slots: indexed_rules.iter().map(|_| AtomicBool::new(false)).collect(),
             counters: decider.rule_counters(),
             config,
             rules,
-            places,
+            indexed_rules,
             has_holds,
             member,
             decider,
@@ -131,7 +131,7 @@ impl Node {
     }
 
     /// Decides `charges`, and waits if necessary.
-    pub(crate) async fn decide(&self, charges: &[Charge]) -> Result<Verdict, Error> {
+    pub(crate) async fn decide(&self, charges: &[Charge]) -> Result<FinalDecision, Error> {
         let wait = match self.attempt(charges)? {
             Attempt::Decided(verdict) => return Ok(verdict),
             Attempt::Pending(wait) => wait,
@@ -154,16 +154,16 @@ impl Node {
         let (decision, slots) = match taken {
             Some(decision) => (decision, Slots::default()),
             None => match self.decider.attempt(charges, now) {
-                weir_node::Attempt::Decided(decision) => (decision, Slots::default()),
-                weir_node::Attempt::Pending(pending) => match self.decider.advance(charges, pending, now) {
+                weir_node::AttemptResult::Decided(decision) => (decision, Slots::default()),
+                weir_node::AttemptResult::Pending(pending) => match self.decider.try_finish(charges, pending, now) {
                     Ok(decided) => decided,
                     Err(pending) => return Ok(Attempt::Pending(Box::new(Wait::Decision(pending)))),
                 },
             },
         };
         // Announced here, because the caller may drop the request before it polls `finish`.
-        let (hold, announcement) = self.conclude(&decision, charges, now);
-        let verdict = Verdict {
+        let (hold, announcement) = self.finalize(&decision, charges, now);
+        let verdict = FinalDecision {
             decision,
             slots,
             hold,
@@ -175,13 +175,13 @@ impl Node {
     }
 
     /// Continues an [`Attempt::Pending`].
-    pub(crate) async fn finish(&self, charges: &[Charge], wait: Wait) -> Verdict {
+    pub(crate) async fn finish(&self, charges: &[Charge], wait: Wait) -> FinalDecision {
         let (verdict, announcement) = match wait {
             Wait::Announcement(verdict, announcement) => (verdict, Some(announcement)),
             Wait::Decision(pending) => {
-                let (decision, slots) = self.decider.finish(charges, pending, WaitBudget::FULL).await;
-                let (hold, announcement) = self.conclude(&decision, charges, wall_clock());
-                let verdict = Verdict {
+                let (decision, slots) = self.decider.finish(charges, pending, WaitBudget::UNLIMITED).await;
+                let (hold, announcement) = self.finalize(&decision, charges, wall_clock());
+                let verdict = FinalDecision {
                     decision,
                     slots,
                     hold,
@@ -196,7 +196,7 @@ impl Node {
     }
 
     /// Records and announces a final decision, and holds the costs that are known only later.
-    fn conclude(
+    fn finalize(
         &self,
         decision: &Decision,
         charges: &[Charge],
@@ -205,31 +205,31 @@ impl Node {
         let mut hold = None;
         if decision.outcome == Outcome::Admitted {
             self.counters
-                .admitted(charges.iter().map(|charge| charge.rule), thread_index());
+                .count_admitted(charges.iter().map(|charge| charge.rule), thread_index());
             let is_held = |charge: &Charge| self.rule_at(charge.rule).options.hits.is_known_later();
             if self.has_holds {
                 let held: SmallVec<[_; 2]> = charges.iter().copied().filter(is_held).collect();
                 hold = (!held.is_empty()).then(|| Hold::new(self, &held, decision, now));
             }
             let clients = self.limiter().clients();
-            if clients.are_tracked() {
+            if clients.needs_tracking() {
                 for charge in charges {
                     let held = hold.as_mut().filter(|_| is_held(charge));
-                    clients.meter(charge, decision, held.and_then(|it| it.reservation.as_mut()), now);
+                    clients.record_usage(charge, decision, held.and_then(|it| it.reservation.as_mut()), now);
                 }
             }
         } else {
-            self.counters.denied_one_of(decision, charges, thread_index());
+            self.counters.record_denied_charges(decision, charges, thread_index());
         }
         (hold, self.decider.announce(decision.due))
     }
 
     /// Records that the application decides the rule at `place` without holding slots, in case it gets a concurrency limit.
-    pub(crate) fn mark_used_without_slots(&self, place: usize) {
-        let is_used = &self.is_used_without_slots[place];
+    pub(crate) fn mark_used_without_slots(&self, index: usize) {
+        let is_used = &self.is_used_without_slots[index];
         // Written once, so that threads share the cache line.
         if !is_used.load(Ordering::Relaxed) {
-            self.counts.holds_no_slots_for(&self.rule_at(place).name);
+            self.counts.mark_unenforced(&self.rule_at(index).name);
             is_used.store(true, Ordering::Relaxed);
         }
     }
@@ -244,8 +244,8 @@ impl Node {
 
     /// Returns the configured rule or tier at the `place` of a charge.
     #[inline]
-    pub(crate) fn rule_at(&self, place: usize) -> &Rule {
-        self.places.get(place).expect("charges are made from these rules")
+    pub(crate) fn rule_at(&self, index: usize) -> &Rule {
+        self.indexed_rules.get(index).expect("charges are made from these rules")
     }
 
     pub(crate) fn limiter(&self) -> &Limiter {
@@ -303,7 +303,7 @@ fn remove_unused_settings(config: &mut Config, topology: Topology) {
 }
 
 /// Tests that start several limiters with the default address fail here.
-fn add_remedy(error: ClusterError) -> ClusterError {
+fn add_bind_hint(error: ClusterError) -> ClusterError {
     match error {
         ClusterError::Bind { address, source } if source.kind() == std::io::ErrorKind::AddrInUse => {
             let text =

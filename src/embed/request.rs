@@ -6,7 +6,7 @@ use weir_core::Hits;
 use weir_core::decide::{Charge, WindowState};
 use weir_telemetry::clock::wall_clock;
 
-use crate::node::{Hold, Verdict};
+use crate::node::{Hold, FinalDecision};
 use crate::rule::Tier;
 use crate::{Decision, Error, RateLimiter};
 
@@ -27,7 +27,7 @@ pub struct Request<'a> {
 /// An admitted request. Dropping it releases its concurrency slot; its cost stays counted.
 #[must_use = "dropping a permit releases its concurrency slot"]
 pub struct Permit {
-    verdict: Verdict,
+    verdict: FinalDecision,
     charge: Charge,
     limiter: RateLimiter,
 }
@@ -123,7 +123,7 @@ impl<'a> Request<'a> {
             )
         };
         let charge = Charge {
-            rule: tier.place,
+            rule: tier.index,
             key: rule.key(self.key)?,
             hits: hits.ok_or_else(invalid)?,
         };

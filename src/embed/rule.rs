@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use weir_config::Config;
 use weir_core::decide::Rules;
-use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, Statuses};
+use weir_core::{CountBy, Identity, IdentityHasher, IpPrefixes, KeyHash, Rule, StatusRange};
 
 use crate::Error;
 
@@ -25,7 +25,7 @@ pub(crate) struct KeyedRule {
 /// The limits of a rule or of one of its tiers.
 pub(crate) struct Tier {
     /// Its place in the limiter.
-    pub(crate) place: usize,
+    pub(crate) index: usize,
     pub(crate) rule: Rule,
 }
 
@@ -34,18 +34,18 @@ impl RuleSet {
     pub(crate) fn new(rules: &Rules, config: &Config) -> Self {
         let hasher = IdentityHasher::new(config.identity_key());
         let mut tiers = HashMap::<&str, HashMap<_, _>>::new();
-        for (place, rule) in rules.iter() {
+        for (index, rule) in rules.iter() {
             if let Some(base) = &rule.overrides {
                 let name = rule.name[base.len() + 1..].to_owned();
                 let rule = rule.clone();
-                tiers.entry(base).or_default().insert(name, Tier { place, rule });
+                tiers.entry(base).or_default().insert(name, Tier { index, rule });
             }
         }
         let bases = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
-        let keyed = bases.map(|(place, rule)| {
+        let keyed = bases.map(|(index, rule)| {
             let keyed = require_support(rule, config).map(|()| KeyedRule {
                 base: Tier {
-                    place,
+                    index,
                     rule: rule.clone(),
                 },
                 tiers: tiers.remove(rule.name.as_str()).unwrap_or_default(),
@@ -151,7 +151,7 @@ fn require_support(rule: &Rule, config: &Config) -> Result<(), String> {
         ("`shadow`", rule.options.shadow),
         (
             "`hits.usage`",
-            rule.options.hits.statuses.contains(&Statuses::ALL),
+            rule.options.hits.statuses.contains(&StatusRange::ALL),
         ),
         (
             "claim and certificate selectors",

@@ -62,7 +62,7 @@ pub struct SimArgs {
     #[arg(long, value_name = "DURATION", default_value = "1ms", value_parser = sim_delay)]
     pub delay: Duration,
     /// Packet loss between nodes, such as `1%` or `0.01`.
-    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = share)]
+    #[arg(long, value_name = "FRACTION", default_value = "0%", value_parser = fraction)]
     pub loss: f64,
     /// Sync mode: `local`, `gossip` or `bounded`. In bounded mode, requests wait a few round trips for tokens.
     #[arg(long, value_name = "MODE", default_value = "gossip")]
@@ -81,35 +81,35 @@ pub struct SimArgs {
 
 pub(crate) fn upstream_delay(text: &str) -> Result<Duration, String> {
     // With the longest wait for a lease, a response still arrives within the timeout of the HTTP client.
-    bounded(text, Duration::from_millis(1), Duration::from_secs(2))
+    duration_within(text, Duration::from_millis(1), Duration::from_secs(2))
 }
 
 fn sim_delay(text: &str) -> Result<Duration, String> {
-    bounded(text, Duration::ZERO, Duration::from_secs(10))
+    duration_within(text, Duration::ZERO, Duration::from_secs(10))
 }
 
 fn sim_duration(text: &str) -> Result<Duration, String> {
-    bounded(text, Duration::from_millis(100), Duration::from_secs(3_600))
+    duration_within(text, Duration::from_millis(100), Duration::from_secs(3_600))
 }
 
-pub(crate) fn bounded(text: &str, least: Duration, most: Duration) -> Result<Duration, String> {
+pub(crate) fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {
     let duration = humantime::parse_duration(text)
         .map_err(|error| format!("{error}: expected a duration such as `20ms`"))?;
-    if (least..=most).contains(&duration) {
+    if (min..=max).contains(&duration) {
         return Ok(duration);
     }
-    let [least, most] = [least, most].map(humantime::format_duration);
-    Err(format!("expected a duration from {least} to {most}"))
+    let [min, max] = [min, max].map(humantime::format_duration);
+    Err(format!("expected a duration from {min} to {max}"))
 }
 
-fn share(text: &str) -> Result<f64, String> {
+fn fraction(text: &str) -> Result<f64, String> {
     let number = |text: &str| text.trim().parse::<f64>().ok();
-    let share = match text.strip_suffix('%') {
+    let fraction = match text.strip_suffix('%') {
         Some(percent) => number(percent).map(|percent| percent / 100.0),
         None => number(text),
     };
-    share
-        .filter(|share| (0.0..1.0).contains(share))
+    fraction
+        .filter(|fraction| (0.0..1.0).contains(fraction))
         .ok_or_else(|| "expected a fraction of at least 0 and less than 1, such as `0.01` or `1%`".to_owned())
 }
 

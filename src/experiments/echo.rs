@@ -61,7 +61,7 @@ pub async fn run(listen: SocketAddr, delay: Duration) -> io::Result<()> {
 
 /// What all connections share.
 #[derive(Default)]
-struct Echo {
+struct EchoState {
     /// Requests received, but those for [`COUNT_PATH`].
     requests: AtomicU64,
     /// How long an answer waits.
@@ -74,12 +74,12 @@ struct Echo {
 
 /// Counts a request as in flight until it is answered or cancelled.
 struct InFlight<'a> {
-    echo: &'a Echo,
+    echo: &'a EchoState,
     client: Option<HeaderValue>,
 }
 
-impl Echo {
-    fn begin(&self, client: Option<HeaderValue>) -> InFlight<'_> {
+impl EchoState {
+    fn track_request(&self, client: Option<HeaderValue>) -> InFlight<'_> {
         let mut in_flight = self.in_flight();
         let count = in_flight.entry(client.clone()).or_default();
         *count += 1;
@@ -106,9 +106,9 @@ impl Drop for InFlight<'_> {
 
 /// Answers on `listener` until the future is dropped.
 async fn serve(listener: TcpListener, delay: Duration) {
-    let echo = Arc::new(Echo {
+    let echo = Arc::new(EchoState {
         delay,
-        ..Echo::default()
+        ..EchoState::default()
     });
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
@@ -127,13 +127,13 @@ async fn serve(listener: TcpListener, delay: Duration) {
     }
 }
 
-async fn serve_connection(stream: TcpStream, echo: Arc<Echo>) {
+async fn serve_connection(stream: TcpStream, echo: Arc<EchoState>) {
     if stream.set_nodelay(true).is_err() {
         return;
     }
     let service = service_fn(move |request| {
         let echo = Arc::clone(&echo);
-        async move { Ok::<_, Infallible>(answer(request, &echo).await) }
+        async move { Ok::<_, Infallible>(respond(request, &echo).await) }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
@@ -145,7 +145,7 @@ async fn serve_connection(stream: TcpStream, echo: Arc<Echo>) {
     }
 }
 
-async fn answer(request: Request<Incoming>, echo: &Echo) -> Response<Full<Bytes>> {
+async fn respond(request: Request<Incoming>, echo: &EchoState) -> Response<Full<Bytes>> {
     if request.uri().path() == COUNT_PATH {
         let requests = echo.requests.load(Relaxed);
         return json_response(StatusCode::OK, &json!({ "requests": requests }));
@@ -153,7 +153,7 @@ async fn answer(request: Request<Incoming>, echo: &Echo) -> Response<Full<Bytes>
     if request.uri().path() == PEAK_PATH {
         return json_response(StatusCode::OK, &json!({ "peak": echo.peak.load(Relaxed) }));
     }
-    let _in_flight = echo.begin(request.headers().get(CLIENT_HEADER).cloned());
+    let _in_flight = echo.track_request(request.headers().get(CLIENT_HEADER).cloned());
     let count = echo.requests.fetch_add(1, Relaxed) + 1;
     if !echo.delay.is_zero() {
         tokio::time::sleep(echo.delay).await;
@@ -218,8 +218,8 @@ mod tests {
 
     #[test]
     fn the_peak_is_per_client_and_idle_clients_are_forgotten() {
-        let echo = Echo::default();
-        let begin = |client| echo.begin(Some(HeaderValue::from_static(client)));
+        let echo = EchoState::default();
+        let begin = |client| echo.track_request(Some(HeaderValue::from_static(client)));
         drop(["a", "b", "a", "c"].map(begin));
         drop(["a", "b"].map(begin));
         assert_eq!(echo.peak.load(Relaxed), 2);

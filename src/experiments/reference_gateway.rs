@@ -25,23 +25,23 @@ use crate::args::ReferenceArgs;
 use crate::echo::CLIENT_HEADER;
 
 /// Counts and sets the time to live in one atomic step and one round trip.
-const COUNT: &str = "local hits = redis.call('INCR', KEYS[1])
+const INCREMENT_SCRIPT: &str = "local hits = redis.call('INCR', KEYS[1])
 if hits == 1 then redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return hits";
 /// How long a counter outlives its window.
-const GRACE: Duration = Duration::from_secs(5);
+const EXPIRY_GRACE: Duration = Duration::from_secs(5);
 /// Requests that are not counted, to measure what counting costs.
-const FREE: &str = "/free";
+const UNLIMITED_PATH: &str = "/free";
 
 type ReferenceBody = BoxBody<Bytes, hyper::Error>;
 
-struct Reference {
+struct ReferenceGateway {
     upstream: String,
     /// `None` where nothing is counted.
-    counter: Option<Counter>,
+    counter: Option<RedisCounter>,
 }
 
-struct Counter {
+struct RedisCounter {
     connection: MultiplexedConnection,
     script: Script,
     limit: WindowLimit,
@@ -54,10 +54,10 @@ struct Counter {
 pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
     args.limit.map_or(Ok(()), check_limit)?;
     let counter = match (&args.redis, args.limit) {
-        (Some(redis), Some(limit)) => Some(Counter::connect(redis, limit).await?),
+        (Some(redis), Some(limit)) => Some(RedisCounter::connect(redis, limit).await?),
         _ => None,
     };
-    let reference = Arc::new(Reference {
+    let reference = Arc::new(ReferenceGateway {
         upstream: args.upstream.clone(),
         counter,
     });
@@ -69,8 +69,8 @@ pub async fn run(args: &ReferenceArgs) -> anyhow::Result<()> {
         let reference = Arc::clone(&reference);
         tokio::spawn(async move {
             // One request at a time arrives on a connection, so each needs one to the upstream.
-            let kept = Mutex::new(None);
-            let service = service_fn(|request| reference.answer(request, &kept));
+            let cached = Mutex::new(None);
+            let service = service_fn(|request| reference.handle(request, &cached));
             let http1 = hyper::server::conn::http1::Builder::new();
             // A client that goes away breaks its connection, which concerns nobody else.
             let _ = http1.serve_connection(TokioIo::new(stream), service).await;
@@ -88,19 +88,19 @@ pub(super) fn check_limit(limit: WindowLimit) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Reference {
-    async fn answer(
+impl ReferenceGateway {
+    async fn handle(
         &self,
         request: Request<Incoming>,
-        kept: &Mutex<Option<SendRequest<Incoming>>>,
+        cached: &Mutex<Option<SendRequest<Incoming>>>,
     ) -> anyhow::Result<Response<ReferenceBody>> {
-        let is_counted = request.uri().path() != FREE;
+        let is_counted = request.uri().path() != UNLIMITED_PATH;
         let Some(counter) = self.counter.as_ref().filter(|_| is_counted) else {
-            return self.forward(request, kept).await;
+            return self.forward(request, cached).await;
         };
         let window = counter.limit.period.window_at(wall_clock()).start;
-        let mut response = if counter.admits(&request, &self.upstream, window).await? {
-            self.forward(request, kept).await?
+        let mut response = if counter.try_admit(&request, &self.upstream, window).await? {
+            self.forward(request, cached).await?
         } else {
             let body = Full::from("{\"message\":\"API rate limit exceeded\"}");
             let mut denied = Response::new(body.map_err(|never| match never {}).boxed());
@@ -115,16 +115,16 @@ impl Reference {
     async fn forward(
         &self,
         request: Request<Incoming>,
-        kept: &Mutex<Option<SendRequest<Incoming>>>,
+        cached: &Mutex<Option<SendRequest<Incoming>>>,
     ) -> anyhow::Result<Response<ReferenceBody>> {
-        let mut kept = kept.lock().await;
-        let mut sender = match kept.take() {
+        let mut cached = cached.lock().await;
+        let mut sender = match cached.take() {
             Some(sender) if !sender.is_closed() => sender,
             _ => self.connect().await?,
         };
         sender.ready().await?;
         let response = sender.send_request(request).await?;
-        *kept = Some(sender);
+        *cached = Some(sender);
         Ok(response.map(http_body_util::BodyExt::boxed))
     }
 
@@ -137,18 +137,18 @@ impl Reference {
     }
 }
 
-impl Counter {
+impl RedisCounter {
     async fn connect(redis: &str, limit: WindowLimit) -> anyhow::Result<Self> {
         let client = redis::Client::open(format!("redis://{redis}/"))?;
         let connection = client.get_multiplexed_async_connection().await;
         Ok(Self {
             connection: connection.with_context(|| format!("failed to connect to Redis at {redis}"))?,
-            script: Script::new(COUNT),
+            script: Script::new(INCREMENT_SCRIPT),
             limit,
         })
     }
 
-    async fn admits(
+    async fn try_admit(
         &self,
         request: &Request<Incoming>,
         upstream: &str,
@@ -162,7 +162,7 @@ impl Counter {
             .to_str()?;
         // The upstream is this comparison's own, so no other one on the same server has these keys.
         let key = format!("weir-compare:{upstream}:{path}:{client}:{}", window.0);
-        let lifetime = self.limit.period.nominal() + GRACE;
+        let lifetime = self.limit.period.nominal() + EXPIRY_GRACE;
         let mut connection = self.connection.clone();
         let hits: u64 = self
             .script

@@ -95,8 +95,8 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
             format!("{:.2}", report.datagrams_per_request),
         ),
     ];
-    for (what, value) in rows.into_iter().chain(peak).chain(overhead).chain(waits(report)) {
-        table.add_row([what.to_owned(), value]);
+    for (label, value) in rows.into_iter().chain(peak).chain(overhead).chain(wait_rows(report)) {
+        table.add_row([label.to_owned(), value]);
     }
     if let Some(column) = table.column_mut(1) {
         column.set_cell_alignment(CellAlignment::Right);
@@ -104,7 +104,7 @@ fn table(outcome: &PlanOutcome, limit: WindowLimit) -> Table {
     table
 }
 
-fn waits(report: &PlanReport) -> impl Iterator<Item = (&'static str, String)> {
+fn wait_rows(report: &PlanReport) -> impl Iterator<Item = (&'static str, String)> {
     let rows = report.waits.map(|waits| {
         let share = waits.admitted_share * 100.0;
         [

@@ -31,14 +31,14 @@ pub(crate) fn listening_line(config: &Config, addresses: &Addresses) -> String {
 }
 
 /// What it limits, and how to see that, in a line each.
-pub(super) fn greeting(config: &Config, admin: SocketAddr) -> String {
+pub(super) fn first_steps(config: &Config, admin: SocketAddr) -> String {
     let limits = config.limits.rules.iter().map(|rule| {
         let windows = rule.windows.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let who = match &rule.count_by {
+        let scope = match &rule.count_by {
             CountBy::All => "in total".to_owned(),
             by => format!("per {by}"),
         };
-        format!("{} {who}", windows.join(" and "))
+        format!("{} {scope}", windows.join(" and "))
     });
     let limits = match limits.collect::<Vec<_>>() {
         none if none.is_empty() => "no rate limit configured; add one with `--limit 5/minute`".to_owned(),
@@ -49,12 +49,12 @@ pub(super) fn greeting(config: &Config, admin: SocketAddr) -> String {
         .first()
         .map_or(String::new(), |one| one.address.to_string());
     // What commands ask without being told.
-    let at = match admin.to_string() {
+    let admin_flag = match admin.to_string() {
         usual if usual == "127.0.0.1:8001" => String::new(),
         other => format!(" --admin {other}"),
     };
     format!(
-        "weir: {limits}\nweir: try `curl -i http://{listen}/`, then `weir limits top{at}` and `weir status{at}`\n"
+        "weir: {limits}\nweir: try `curl -i http://{listen}/`, then `weir limits top{admin_flag}` and `weir status{admin_flag}`\n"
     )
 }
 
@@ -68,7 +68,7 @@ mod tests {
             let yaml = format!(
                 "node_id: a\nlisten: 127.0.0.1:8000\nupstreams: [{{name: u, targets: ['http://h']}}]\n{rules}"
             );
-            greeting(
+            first_steps(
                 &Config::from_yaml("w.yaml", &yaml).unwrap(),
                 admin.parse().unwrap(),
             )

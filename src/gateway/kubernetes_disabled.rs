@@ -10,20 +10,20 @@ use weir_core::decide::Limiter;
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::problem::Problem;
 
-use crate::config::source::Load;
+use crate::config::source::ConfigLoader;
 
-pub(super) enum ClusterObjects {}
+pub(super) enum KubernetesState {}
 
-pub(super) enum Followed {}
+pub(super) enum KubernetesWatcher {}
 
-pub(super) enum SeenObjects {}
+pub(super) enum KubernetesStatus {}
 
-impl SeenObjects {
+impl KubernetesStatus {
     pub(super) fn problems(&self) -> Vec<Problem> {
         match *self {}
     }
 
-    pub(super) fn are_in_force(&self) -> bool {
+    pub(super) fn is_applied(&self) -> bool {
         match *self {}
     }
 
@@ -32,32 +32,32 @@ impl SeenObjects {
     }
 }
 
-impl ClusterObjects {
+impl KubernetesState {
     pub(super) async fn changed(&self) {
         match *self {}
     }
 
-    pub(super) fn beside(&self, _: &Load) -> Load {
+    pub(super) fn merged_loader(&self, _: &ConfigLoader) -> ConfigLoader {
         match *self {}
     }
 
-    pub(super) fn beside_active_file(&self) -> Load {
+    pub(super) fn cached_file_loader(&self) -> ConfigLoader {
         match *self {}
     }
 
-    pub(super) fn note_applied(&self) {
+    pub(super) fn record_applied(&self) {
         match *self {}
     }
 }
 
-impl Followed {
+impl KubernetesWatcher {
     pub(super) async fn start(_: &Config, _: Arc<Limiter>) -> anyhow::Result<Self> {
         anyhow::bail!(
             "`kubernetes.enabled` is set, but this build of Weir lacks the Cargo feature `kubernetes`"
         )
     }
 
-    pub(super) fn objects(&self) -> Arc<ClusterObjects> {
+    pub(super) fn objects(&self) -> Arc<KubernetesState> {
         match *self {}
     }
 
@@ -65,15 +65,15 @@ impl Followed {
         match *self {}
     }
 
-    pub(super) fn seen(&self) -> SeenObjects {
+    pub(super) fn status(&self) -> KubernetesStatus {
         match *self {}
     }
 
-    pub(super) fn note_refused(&self, _: &ReloadError) {
+    pub(super) fn record_rejection(&self, _: &ReloadError) {
         match *self {}
     }
 
-    pub(super) fn recheck_obstacles(&self) {
+    pub(super) fn recheck_blockers(&self) {
         match *self {}
     }
 

@@ -28,19 +28,19 @@ mod signing_keys;
 mod standalone;
 
 pub use self::config::addresses::Addresses;
-pub use self::config::file_watch::Look;
-pub use self::config::source::{Load, Source};
+pub use self::config::file_watch::FileDigests;
+pub use self::config::source::{ConfigLoader, ConfigSource};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
 pub use self::kubernetes::manifests::check_manifests;
-pub use self::lifecycle::{Ending, Gateway};
-pub use self::preflight::inspect;
-pub use self::signals::Hangups;
+pub use self::lifecycle::{ShutdownOutcome, Gateway};
+pub use self::preflight::preflight_check;
+pub use self::signals::ControlSignals;
 #[doc(hidden)]
-pub use self::standalone::{Placement, run_ratelimit};
+pub use self::standalone::{ExplicitSettings, run_ratelimit};
 #[cfg(feature = "kubernetes")]
 #[doc(hidden)]
-pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
+pub use weir_kubernetes::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult};
 
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_admin::{Admin, AdminListener};
-use weir_cluster::snapshot::{Keeper, Place};
+use weir_cluster::snapshot::{SnapshotWriter, SnapshotFile};
 use weir_cluster::{ClusterHandle, DynamicSeeds, LeaveOutcome};
 use weir_config::Config;
 use weir_core::{IdentityHasher, UnixMillis, Window};
@@ -23,21 +23,21 @@ use weir_ratelimit_service::RatelimitService;
 use weir_ratelimit_service::standalone::Standalone;
 use weir_telemetry::clock::since_epoch;
 
-use crate::admin::node::Observed;
-use crate::admin::snapshots::Snapshots;
-use crate::config::addresses::{Addresses, Shown};
-use crate::config::reload_stats::ReloadCounts;
-use crate::config::source::Source;
-use crate::kubernetes::Followed;
-use crate::signals::{Hangups, StopSignal, StopSignals};
+use crate::admin::node::NodeParts;
+use crate::admin::snapshots::SnapshotTask;
+use crate::config::addresses::{Addresses, BoundConfig};
+use crate::config::reload_stats::ReloadStats;
+use crate::config::source::ConfigSource;
+use crate::kubernetes::KubernetesWatcher;
+use crate::signals::{ControlSignals, StopSignal, StopSignals};
 use crate::{admin, banner, problems, signing_keys};
 
 /// How long the admin API may finish its answers once everything else has stopped.
-const ADMIN_DRAIN: Duration = Duration::from_millis(500);
+const ADMIN_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How a node ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum ShutdownOutcome {
     /// A signal asked it to stop, and it did so in order.
     Drained,
     /// A further signal cut that short.
@@ -46,25 +46,25 @@ pub enum Ending {
 
 /// One running gateway node.
 pub struct Gateway {
-    pub(crate) config: Arc<ArcSwap<Shown>>,
+    pub(crate) config: Arc<ArcSwap<BoundConfig>>,
     /// What was read beside the configuration that was loaded last.
-    pub(crate) files: Vec<PathBuf>,
+    pub(crate) referenced_files: Vec<PathBuf>,
     pub(crate) proxy: Proxy,
     pub(crate) ratelimit: Option<RatelimitService>,
     pub(crate) node: Node,
     pub(crate) cluster: Arc<ClusterHandle>,
     admin: Admin,
     /// Tells the peers whether this node is ready; ends when dropped.
-    _telling: JoinSet<()>,
+    _tasks: JoinSet<()>,
     pub(crate) addresses: Addresses,
-    snapshots: Option<Snapshots>,
+    snapshots: Option<SnapshotTask>,
     /// Kubernetes' objects, if it goes by them.
-    pub(crate) objects: Option<Followed>,
-    pub(crate) observed: Arc<Observed>,
+    pub(crate) kubernetes: Option<KubernetesWatcher>,
+    pub(crate) parts: Arc<NodeParts>,
 }
 
 /// The parts of `weir ratelimit` that a starting node needs.
-pub(crate) struct Attachment {
+pub(crate) struct StandaloneParts {
     pub(crate) service: Arc<Standalone>,
     pub(crate) address: SocketAddr,
     pub(crate) seeds: DynamicSeeds,
@@ -77,53 +77,53 @@ impl Gateway {
     ///
     /// # Errors
     /// An address cannot be bound, or a part of the node died.
-    pub fn run(config: Config, source: &Source) -> anyhow::Result<Ending> {
-        let hangups = Hangups::heeded().context("failed to install signal handlers")?;
-        Self::run_heeding(config, source, hangups)
+    pub fn run(config: Config, source: &ConfigSource) -> anyhow::Result<ShutdownOutcome> {
+        let control = ControlSignals::heeded().context("failed to install signal handlers")?;
+        Self::run_with_signals(config, source, control)
     }
 
     /// The same, where SIGHUP has been heeded since before `config` was read.
     ///
     /// # Errors
     /// The same.
-    pub fn run_heeding(config: Config, source: &Source, hangups: Hangups) -> anyhow::Result<Ending> {
-        block_on(Self::run_until_signal(config, source, hangups))
+    pub fn run_with_signals(config: Config, source: &ConfigSource, control: ControlSignals) -> anyhow::Result<ShutdownOutcome> {
+        block_on(Self::run_until_signal(config, source, control))
     }
 
     async fn run_until_signal(
         config: Config,
-        source: &Source,
-        Hangups { mut reload, reopen }: Hangups,
-    ) -> anyhow::Result<Ending> {
+        source: &ConfigSource,
+        ControlSignals { mut reload, reopen }: ControlSignals,
+    ) -> anyhow::Result<ShutdownOutcome> {
         let mut signals = StopSignals::install()?;
-        allow_connections(config.proxy.connections_max);
+        raise_file_limit(config.proxy.connections_max);
         let mut gateway = Self::start(config).await?;
         // Loading has left free memory, which counts toward the budget.
-        deferred_drop::release(());
-        gateway.announce(source)?;
-        gateway.reopen_log_at(reopen);
+        deferred_drop::drop_in_background(());
+        gateway.print_banner(source)?;
+        gateway.reopen_log_on(reopen);
         let cluster = Arc::clone(&gateway.cluster);
         let stop = tokio::select! {
             stop = signals.next() => stop,
             error = cluster.failed() => return Err(error.into()),
             // A stop does not wait for a reload: that changes everything or nothing.
-            never = gateway.reload_at(&mut reload, source) => match never {},
+            never = gateway.reload_on(&mut reload, source) => match never {},
         };
         Ok(gateway.shut_down(stop, signals).await)
     }
 
     /// Drains and stops after the signal `stop`. Further signals cut that short.
-    pub(crate) async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> Ending {
+    pub(crate) async fn shut_down(self, stop: StopSignal, mut signals: StopSignals) -> ShutdownOutcome {
         if stop == StopSignal::Terminate {
             tokio::select! {
-                () = self.retire() => {}
+                () = self.begin_drain() => {}
                 stop = signals.next() => weir_telemetry::log::info!(signal = stop.name(), "received another signal; skipping the rest of the drain delay"),
             }
         }
         weir_telemetry::log::info!(signal = stop.name(), "stopping");
         tokio::select! {
-            () = self.stop() => Ending::Drained,
-            _ = signals.next() => Ending::Interrupted,
+            () = self.stop() => ShutdownOutcome::Drained,
+            _ = signals.next() => ShutdownOutcome::Interrupted,
         }
     }
 
@@ -136,7 +136,7 @@ impl Gateway {
     }
 
     /// The same. With `attachment`, the caller starts the rate limit service.
-    pub(crate) async fn start_with(config: Config, attachment: Option<Attachment>) -> anyhow::Result<Self> {
+    pub(crate) async fn start_with(config: Config, attachment: Option<StandaloneParts>) -> anyhow::Result<Self> {
         check_clock()?;
         if config.limits.rules.is_empty() && attachment.is_none() {
             weir_telemetry::log::warn!(
@@ -145,9 +145,9 @@ impl Gateway {
         }
         let startup = Startup::new(&config, config.limiter_rules());
         let limiter = Arc::clone(startup.limiter());
-        if let Some(place) = Place::of(&config) {
-            let path = place.path().display();
-            let folder = place.check_folder();
+        if let Some(file) = SnapshotFile::from_config(&config) {
+            let path = file.path().display();
+            let folder = file.check_directory();
             folder.with_context(|| format!("cannot write snapshots to {path} (`limits.snapshot.path`)"))?;
         }
         if config.kubernetes.enabled {
@@ -160,7 +160,7 @@ impl Gateway {
             admin.with_context(|| format!("cannot listen on {} for the admin API", config.admin.listen))?;
 
         let objects = match config.kubernetes.enabled {
-            true => Some(Followed::start(&config, Arc::clone(&limiter)).await?),
+            true => Some(KubernetesWatcher::start(&config, Arc::clone(&limiter)).await?),
             false => None,
         };
         let (proxy, proxy_metrics) = start_proxy(&config, &startup, objects.as_ref())?;
@@ -169,8 +169,8 @@ impl Gateway {
             let (ready, draining) = (startup.ready(), Arc::clone(&draining));
             Arc::new(move || *ready.borrow() && !draining.load(Ordering::Acquire))
         };
-        let on_due = Arc::clone(startup.on_due());
-        let ratelimit = RatelimitService::start(&config, Arc::clone(&limiter), on_due, is_ready);
+        let on_urgent = Arc::clone(startup.gossip_waker());
+        let ratelimit = RatelimitService::start(&config, Arc::clone(&limiter), on_urgent, is_ready);
         let ratelimit = ratelimit.with_context(|| {
             let address = config
                 .ratelimit
@@ -195,12 +195,12 @@ impl Gateway {
             Some(service) => Some(Arc::clone(&service.metrics)),
             None => ratelimit.as_ref().map(RatelimitService::metrics),
         };
-        let reloads = Arc::<ReloadCounts>::default();
-        reloads.problems.store(problems::of_config(&config));
-        let parts = problems::Parts {
+        let reloads = Arc::<ReloadStats>::default();
+        reloads.problems.store(problems::config_problems(&config));
+        let parts = problems::ProblemSources {
             reloads: Arc::clone(&reloads),
             proxy: Arc::clone(&proxy_metrics),
-            objects: objects.as_ref().map(Followed::seen),
+            kubernetes: objects.as_ref().map(KubernetesWatcher::status),
         };
         let sources = parts.into_sources(ratelimit_metrics.clone(), standalone.as_deref());
         let node = startup.join(&mut config, seeds, sources).await;
@@ -213,11 +213,11 @@ impl Gateway {
                 .await?;
         }
 
-        let config = Arc::new(ArcSwap::from_pointee(Shown::from(config)));
-        reloads.note_read();
-        let keeper = Place::of(&config.load()).map(|place| Keeper::new(place, Arc::clone(&cluster)));
-        let observed = Observed {
-            keeper: keeper.map(Arc::new),
+        let config = Arc::new(ArcSwap::from_pointee(BoundConfig::from(config)));
+        reloads.record_load();
+        let writer = SnapshotFile::from_config(&config.load()).map(|file| SnapshotWriter::new(file, Arc::clone(&cluster)));
+        let observed = NodeParts {
+            snapshot_writer: writer.map(Arc::new),
             ratelimit_metrics,
             config: Arc::clone(&config),
             reloads,
@@ -225,9 +225,9 @@ impl Gateway {
             limiter,
             proxy_metrics,
             cluster: Arc::clone(&cluster),
-            draining,
-            closed: AtomicBool::new(false),
-            objects: objects.as_ref().map(Followed::seen),
+            is_draining: draining,
+            is_closed: AtomicBool::new(false),
+            kubernetes: objects.as_ref().map(KubernetesWatcher::status),
             occupancy: Arc::default(),
             key_wait: signing_keys::KeyWait::default(),
             monitor: Arc::clone(node.monitor()),
@@ -239,26 +239,26 @@ impl Gateway {
             ratelimit: config.load().ratelimit.listen,
         };
         let observed = Arc::new(observed);
-        observed.note_meters();
-        let snapshots = Snapshots::start(&observed);
-        let mut telling = JoinSet::new();
-        telling.spawn(Arc::clone(&observed).maintain_history());
-        telling.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
-        telling.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
+        observed.record_meters();
+        let snapshots = SnapshotTask::start(&observed);
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(&observed).maintain_history());
+        tasks.spawn(admin::node::publish_readiness(Arc::clone(&observed)));
+        tasks.spawn(Arc::clone(&observed.occupancy).sample(Arc::clone(&observed.limiter)));
         let admin = admin.serve(Arc::clone(&observed) as _, config.load().admin.token.as_deref());
         Ok(Self {
-            files: config.load().files_read_at_reload(),
+            referenced_files: config.load().files_read_at_reload(),
             config,
             proxy,
             ratelimit,
             node,
             cluster,
             admin,
-            _telling: telling,
+            _tasks: tasks,
             addresses,
             snapshots,
-            objects,
-            observed,
+            kubernetes: objects,
+            parts: observed,
         })
     }
 
@@ -270,9 +270,9 @@ impl Gateway {
 
     /// Says that it is not ready, and serves on for `proxy.drain_delay`, so that load balancers see it in time. In the
     /// second half, when they send nobody new, clients that are still there are asked to go elsewhere.
-    pub async fn retire(&self) {
-        self.observed.draining.store(true, Ordering::Release);
-        if let Some(objects) = &self.objects {
+    pub async fn begin_drain(&self) {
+        self.parts.is_draining.store(true, Ordering::Release);
+        if let Some(objects) = &self.kubernetes {
             objects.resign();
         }
         let delay = self.config.load().proxy.drain_delay;
@@ -291,25 +291,25 @@ impl Gateway {
     /// Stops in order: tells load balancers by readiness, lets clients finish, hands the last counts to
     /// the peers, leaves, and closes the admin API last, so that all of it can be watched.
     pub async fn stop(self) {
-        self.observed.draining.store(true, Ordering::Release);
-        self.observed.closed.store(true, Ordering::Release);
+        self.parts.is_draining.store(true, Ordering::Release);
+        self.parts.is_closed.store(true, Ordering::Release);
         let drain_timeout = self.config.load().proxy.drain_timeout;
         let service = async {
             if let Some(service) = self.ratelimit {
                 service.stop().await;
             }
         };
-        let (cut_off, ()) = tokio::join!(self.proxy.stop(drain_timeout), service);
-        if cut_off > 0 {
+        let (aborted, ()) = tokio::join!(self.proxy.stop(drain_timeout), service);
+        if aborted > 0 {
             weir_telemetry::log::warn!(
-                connections = cut_off,
+                connections = aborted,
                 "drain timed out; aborted in-flight requests"
             );
         }
-        if let Some(snapshots) = self.snapshots.filter(|_| self.observed.has_rules()) {
+        if let Some(snapshots) = self.snapshots.filter(|_| self.parts.has_rules()) {
             snapshots.stop().await;
         }
-        if let Some(objects) = self.objects {
+        if let Some(objects) = self.kubernetes {
             objects.stop().await;
         }
         match self.node.leave().await {
@@ -326,30 +326,30 @@ impl Gateway {
             }
             Err(error) => weir_telemetry::log::warn!(%error, "failed to leave the cluster gracefully"),
         }
-        self.admin.stop(ADMIN_DRAIN).await;
+        self.admin.stop(ADMIN_DRAIN_TIMEOUT).await;
         weir_telemetry::log::info!("stopped");
     }
 
     /// The line that says that a node listens, read by people and by programs that start it. Who wrote no file is told how
     /// to go on.
-    fn announce(&self, source: &Source) -> anyhow::Result<()> {
+    fn print_banner(&self, source: &ConfigSource) -> anyhow::Result<()> {
         let config = self.config.load();
         let mut lines = banner::listening_line(&config, &self.addresses);
         if source.file.paths().next().is_none() && !config.kubernetes.enabled {
-            lines.push_str(&banner::greeting(&config, self.addresses.admin));
+            lines.push_str(&banner::first_steps(&config, self.addresses.admin));
         }
         weir_telemetry::output::print(lines).context("failed to write to standard output")
     }
 }
 
 /// Runs `node` on a runtime of its own.
-pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<Ending>>) -> anyhow::Result<Ending> {
+pub(crate) fn block_on(node: impl Future<Output = anyhow::Result<ShutdownOutcome>>) -> anyhow::Result<ShutdownOutcome> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.context("failed to start the async runtime")?;
-    let ending = runtime.block_on(node);
+    let outcome = runtime.block_on(node);
     // After a second signal, no unfinished task may keep the process alive.
     runtime.shutdown_background();
-    ending
+    outcome
 }
 
 /// The start time identifies an incarnation, so it must be representable.
@@ -363,14 +363,14 @@ fn check_clock() -> anyhow::Result<()> {
 fn start_proxy(
     config: &Config,
     startup: &Startup,
-    objects: Option<&Followed>,
+    objects: Option<&KubernetesWatcher>,
 ) -> anyhow::Result<(Proxy, Arc<ProxyMetrics>)> {
     let hasher = IdentityHasher::new(config.identity_key());
     let shared = ProxyShared::new(
         Arc::new(config.clone()),
         Arc::clone(startup.limiter()),
         hasher,
-        Arc::clone(startup.on_due()),
+        Arc::clone(startup.gossip_waker()),
     );
     let shared = match objects {
         Some(objects) => shared.with_services(objects.addresses()),
@@ -382,7 +382,7 @@ fn start_proxy(
     let shared = Arc::new(shared.with_access_log(log).with_tracer(tracer));
     // Clients wait until this node knows the counts of the others: whoever restarts fast is asked before any load balancer
     // has heard that it is not ready, and would admit what the cluster has used up.
-    let is_open = if config.counts_together() {
+    let is_open = if config.shares_counters() {
         startup.ready()
     } else {
         watch::channel(true).1
@@ -395,7 +395,7 @@ fn start_proxy(
 }
 
 /// Makes room for the connections that may be: each to a client takes one to an upstream, as a rule.
-fn allow_connections(connections_max: usize) {
+fn raise_file_limit(connections_max: usize) {
     match raise_descriptor_limit() {
         Ok(files) if files / 2 < connections_max as u64 => weir_telemetry::log::warn!(
             files,

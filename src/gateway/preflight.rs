@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
-use weir_cluster::snapshot::Place;
+use weir_cluster::snapshot::SnapshotFile;
 use weir_cluster::{ClusterError, check_keys};
 use weir_config::request::path::EscapedSlashes;
 use weir_config::{AccessLogPath, Config, RouteAction};
@@ -15,16 +15,16 @@ use weir_proxy::{AccessLog, FileFinding, inspect_files};
 /// What there is to say, at `now`, of the files and addresses that `config` names; blocks, and leaves no change. A node does
 /// not start where one is a fault. Addresses are none: somebody may listen there who is gone by then, or this very node.
 #[must_use]
-pub fn inspect(config: &Config, now: SystemTime) -> Vec<FileFinding> {
+pub fn preflight_check(config: &Config, now: SystemTime) -> Vec<FileFinding> {
     let mut findings = inspect_files(config, now);
-    findings.extend(missing_features(config));
-    findings.extend(gossip_keys(config));
-    findings.extend(snapshot(config));
-    findings.extend(access_log(config));
-    findings.extend(addresses(config));
-    findings.extend(unserved(config));
-    findings.extend(pinned_frames(config));
-    findings.extend(escaped_slashes(config));
+    findings.extend(check_features(config));
+    findings.extend(check_gossip_keys(config));
+    findings.extend(check_snapshot(config));
+    findings.extend(check_access_log(config));
+    findings.extend(check_addresses(config));
+    findings.extend(check_weights(config));
+    findings.extend(check_frame_version(config));
+    findings.extend(check_escaped_slashes(config));
     findings
 }
 
@@ -37,7 +37,7 @@ fn warning(key: impl Into<String>, problem: impl Into<String>, remedy: &'static 
     }
 }
 
-fn fault(key: &str, problem: String, remedy: &'static str) -> FileFinding {
+fn fatal(key: &str, problem: String, remedy: &'static str) -> FileFinding {
     FileFinding {
         is_fault: true,
         ..warning(key, problem, remedy)
@@ -45,7 +45,7 @@ fn fault(key: &str, problem: String, remedy: &'static str) -> FileFinding {
 }
 
 /// Settings that need a Cargo feature that this build lacks.
-fn missing_features(config: &Config) -> impl Iterator<Item = FileFinding> {
+fn check_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     let lacks_kubernetes = config.kubernetes.enabled && !cfg!(feature = "kubernetes");
     let lacks_otlp = config.tracing.endpoint.is_some() && !cfg!(feature = "otlp");
     let missing = [
@@ -55,12 +55,12 @@ fn missing_features(config: &Config) -> impl Iterator<Item = FileFinding> {
     missing.into_iter().flatten().map(|(key, feature)| {
         let problem = format!("this build of Weir lacks the Cargo feature `{feature}`");
         let remedy = "use a build with the default features, or remove the setting";
-        fault(key, problem, remedy)
+        fatal(key, problem, remedy)
     })
 }
 
 /// ingress-nginx decodes `%2F` before it matches a path, so the access controls of Ingresses rely on that.
-fn escaped_slashes(config: &Config) -> Option<FileFinding> {
+fn check_escaped_slashes(config: &Config) -> Option<FileFinding> {
     (config.kubernetes.enabled && config.routing.escaped_slashes == EscapedSlashes::Pass).then(|| {
         warning(
             "routing.escaped_slashes",
@@ -70,7 +70,7 @@ fn escaped_slashes(config: &Config) -> Option<FileFinding> {
     })
 }
 
-fn gossip_keys(config: &Config) -> Option<FileFinding> {
+fn check_gossip_keys(config: &Config) -> Option<FileFinding> {
     let error = check_keys(&config.cluster).err()?;
     let (key, remedy) = match (&config.cluster.key_file, &error) {
         (Some(_), ClusterError::KeyFile { .. }) => (
@@ -84,26 +84,26 @@ fn gossip_keys(config: &Config) -> Option<FileFinding> {
         ClusterError::KeyFile { source, .. } => format!("{error}: {source}"),
         other => other.to_string(),
     };
-    Some(fault(key, problem, remedy))
+    Some(fatal(key, problem, remedy))
 }
 
 /// A node serves despite a full disk or a damaged file, so only a missing directory is a fault.
-fn snapshot(config: &Config) -> Vec<FileFinding> {
+fn check_snapshot(config: &Config) -> Vec<FileFinding> {
     const KEY: &str = "limits.snapshot.path";
-    let Some(place) = Place::of(config) else {
+    let Some(file) = SnapshotFile::from_config(config) else {
         return Vec::new();
     };
-    let path = place.path().display();
+    let path = file.path().display();
     let unwritable = |error| format!("cannot write snapshots to {path}: {error}");
-    if let Err(error) = place.check_folder() {
+    if let Err(error) = file.check_directory() {
         let remedy = "use a path in an existing directory";
-        return vec![fault(KEY, unwritable(error), remedy)];
+        return vec![fatal(KEY, unwritable(error), remedy)];
     }
-    let write = place.probe().err().map(|error| {
+    let write = file.probe_write().err().map(|error| {
         let remedy = "give the user that runs Weir write access to the directory, and check its free space";
         warning(KEY, unwritable(error), remedy)
     });
-    let load = place.open().err().map(|error| {
+    let load = file.open().err().map(|error| {
         let problem = format!("a node would start without the snapshot {path}: {error}");
         let remedy = "use the `cluster.id` and the identity secret that wrote it";
         warning(KEY, problem, remedy)
@@ -111,7 +111,7 @@ fn snapshot(config: &Config) -> Vec<FileFinding> {
     write.into_iter().chain(load).collect()
 }
 
-fn access_log(config: &Config) -> Option<FileFinding> {
+fn check_access_log(config: &Config) -> Option<FileFinding> {
     if config.access_log.format.is_none() && matches!(config.access_log.path, AccessLogPath::File(_)) {
         return Some(warning(
             "access_log.path",
@@ -122,11 +122,11 @@ fn access_log(config: &Config) -> Option<FileFinding> {
     let error = AccessLog::check(&config.access_log).err()?;
     let problem = format!("cannot open the access log {}: {error}", config.access_log.path);
     let remedy = "use a path that Weir has permission to write";
-    Some(fault("access_log.path", problem, remedy))
+    Some(fatal("access_log.path", problem, remedy))
 }
 
 /// Routes whose requests all are answered with an error, since no upstream gets a share of them.
-fn unserved(config: &Config) -> Vec<FileFinding> {
+fn check_weights(config: &Config) -> Vec<FileFinding> {
     let routes = config.routes.iter().enumerate();
     let unserved = routes.filter(|(_, route)| match &route.action {
         // The model selects the upstream.
@@ -140,7 +140,7 @@ fn unserved(config: &Config) -> Vec<FileFinding> {
     unserved.map(finding).collect()
 }
 
-fn pinned_frames(config: &Config) -> Option<FileFinding> {
+fn check_frame_version(config: &Config) -> Option<FileFinding> {
     let version = config.sync.frame_version;
     (version < FRAME_VERSION_LEASES && !config.sync.confirmation_wait.is_zero()).then(|| {
         let problem = format!(
@@ -151,7 +151,7 @@ fn pinned_frames(config: &Config) -> Option<FileFinding> {
     })
 }
 
-fn addresses(config: &Config) -> Vec<FileFinding> {
+fn check_addresses(config: &Config) -> Vec<FileFinding> {
     let listeners = config.listen.iter().enumerate();
     let listeners = listeners.map(|(index, one)| (format!("listen[{index}]"), Some(one.address)));
     let others = [
@@ -160,15 +160,15 @@ fn addresses(config: &Config) -> Vec<FileFinding> {
     ];
     let tcp = listeners.chain(others).filter_map(|(key, address)| {
         let address = address?;
-        Some(unavailable(key, address, &sockets::probe(address).err()?))
+        Some(bind_warning(key, address, &sockets::probe(address).err()?))
     });
     let gossip = config.cluster.gossip;
     let udp = sockets::probe_host(gossip.ip()).err();
-    let udp = udp.map(|error| unavailable("cluster.gossip".to_owned(), gossip, &error));
+    let udp = udp.map(|error| bind_warning("cluster.gossip".to_owned(), gossip, &error));
     tcp.chain(udp).collect()
 }
 
-fn unavailable(key: String, address: SocketAddr, error: &io::Error) -> FileFinding {
+fn bind_warning(key: String, address: SocketAddr, error: &io::Error) -> FileFinding {
     if error.kind() != io::ErrorKind::AddrInUse {
         return warning(
             key,

@@ -15,25 +15,25 @@ use thiserror::Error;
 use tokio::signal::unix::Signal;
 use tokio::time::MissedTickBehavior;
 use weir_config::ConfigErrors;
-use weir_proxy::{Preparation, ReloadError, Successor};
+use weir_proxy::{Reloader, ReloadError, NextGeneration};
 use weir_ratelimit_service::RatelimitService;
 
-use crate::config::addresses::{Addresses, Shown};
-use crate::config::file_watch::{FollowedFiles, Look};
-use crate::config::source::{Load, Source};
-use crate::kubernetes::{ClusterObjects, Followed};
+use crate::config::addresses::{Addresses, BoundConfig};
+use crate::config::file_watch::{FileWatcher, FileDigests};
+use crate::config::source::{ConfigLoader, ConfigSource};
+use crate::kubernetes::{KubernetesState, KubernetesWatcher};
 use crate::lifecycle::Gateway;
 
 /// The pause after a reload. A request that was routed by the former rules reaches the limiter before they change again,
 /// and the limiter keeps those rules for it while it waits.
-pub(super) const PAUSE: Duration = Duration::from_millis(10);
+pub(super) const RELOAD_PAUSE: Duration = Duration::from_millis(10);
 
 /// How often Kubernetes resources that could not be applied as written are tried again, for example because a port was in use.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why nothing changed.
 #[derive(Debug, Error)]
-enum NotReloaded {
+enum ReloadFailure {
     #[error("{0}")]
     Config(#[from] ConfigErrors),
     #[error("{0}")]
@@ -42,7 +42,7 @@ enum NotReloaded {
     Panicked(#[from] tokio::task::JoinError),
 }
 
-impl NotReloaded {
+impl ReloadFailure {
     fn reasons(&self) -> Vec<String> {
         match self {
             Self::Config(errors) => errors.as_slice().iter().map(ToString::to_string).collect(),
@@ -53,7 +53,7 @@ impl NotReloaded {
 
 impl Gateway {
     /// Reopens the access log at each of `signals`, as nginx does at SIGUSR1. The task also runs during reloads and shutdown.
-    pub(super) fn reopen_log_at(&self, mut signals: Signal) {
+    pub(super) fn reopen_log_on(&self, mut signals: Signal) {
         let reopen = self.proxy.access_log_reopener();
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
@@ -65,22 +65,22 @@ impl Gateway {
 
     /// Puts in force what `source` says, whenever one of `hangups` comes, or a file has changed where
     /// `reload.interval` has it looked at. Those that come meanwhile count as one.
-    pub(super) async fn reload_at(&mut self, hangups: &mut Signal, source: &Source) -> Infallible {
-        let mut files = self.follow(source, source.file.clone()).await;
-        let objects = self.objects.as_ref().map(Followed::objects);
+    pub(super) async fn reload_on(&mut self, hangups: &mut Signal, source: &ConfigSource) -> Infallible {
+        let mut files = self.watch_files(source, source.file.clone()).await;
+        let objects = self.kubernetes.as_ref().map(KubernetesWatcher::objects);
         let load = match &objects {
-            Some(objects) => objects.beside(&source.load),
+            Some(objects) => objects.merged_loader(&source.load),
             None => Arc::clone(&source.load),
         };
         let config = Arc::clone(&self.config);
         let mut must_retry = false;
-        let mut retries = tokio::time::interval(RETRY);
+        let mut retries = tokio::time::interval(RETRY_INTERVAL);
         retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             {
                 // It outlives changes of the objects, which may come more often than the files are polled.
-                let mut file_change = pin!(changed(&config, &mut files));
-                let file_refusal = self.observed.reloads.refusal.load_full();
+                let mut file_change = pin!(files_changed(&config, &mut files));
+                let file_error = self.parts.reloads.last_error.load_full();
                 loop {
                     tokio::select! {
                         hangup = hangups.recv() => match hangup {
@@ -91,9 +91,9 @@ impl Gateway {
                             weir_telemetry::log::info!("configuration file changed; reloading");
                             break;
                         }
-                        () = asked_anew(objects.as_deref()) => weir_telemetry::log::info!("Kubernetes resources changed; reloading"),
+                        () = resources_changed(objects.as_deref()) => weir_telemetry::log::info!("Kubernetes resources changed; reloading"),
                         _ = retries.tick(), if objects.is_some() => {
-                            self.objects.iter().for_each(Followed::recheck_obstacles);
+                            self.kubernetes.iter().for_each(KubernetesWatcher::recheck_blockers);
                             if !must_retry {
                                 continue;
                             }
@@ -102,70 +102,70 @@ impl Gateway {
                     // The file is not read again, so an invalid one cannot block changes of the objects.
                     let Some(objects) = &objects else { continue };
                     must_retry = !self
-                        .reload_with(Some(objects), &objects.beside_active_file())
+                        .reload_with(Some(objects), &objects.cached_file_loader())
                         .await;
                     if !must_retry {
-                        self.observed.reloads.refusal.store(file_refusal.clone());
+                        self.parts.reloads.last_error.store(file_error.clone());
                     }
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RELOAD_PAUSE).await;
                 }
             }
             // Before they are read, so that no later change is missed.
             let paths = files.paths();
-            let before = off_thread(move || Look::at(paths)).await;
+            let before = run_blocking(move || FileDigests::at(paths)).await;
             must_retry &= !self.reload_with(objects.as_ref(), &load).await;
-            files = self.follow(source, before).await;
-            tokio::time::sleep(PAUSE).await;
+            files = self.watch_files(source, before).await;
+            tokio::time::sleep(RELOAD_PAUSE).await;
         }
     }
 
     /// Reloads, and tells `objects` the outcome.
-    async fn reload_with(&mut self, objects: Option<&Arc<ClusterObjects>>, load: &Load) -> bool {
+    async fn reload_with(&mut self, objects: Option<&Arc<KubernetesState>>, load: &ConfigLoader) -> bool {
         let outcome = self.try_reload(load).await;
-        self.record(&outcome);
-        match (objects.zip(self.objects.as_ref()), &outcome) {
-            (Some((objects, _)), Ok(())) => objects.note_applied(),
-            (Some((_, followed)), Err(NotReloaded::Proxy(error))) => followed.note_refused(error),
+        self.record_outcome(&outcome);
+        match (objects.zip(self.kubernetes.as_ref()), &outcome) {
+            (Some((objects, _)), Ok(())) => objects.record_applied(),
+            (Some((_, followed)), Err(ReloadFailure::Proxy(error))) => followed.record_rejection(error),
             _ => {}
         }
         outcome.is_ok()
     }
 
     /// Follows the files that were read last, some of which were looked at before.
-    async fn follow(&self, source: &Source, before: Look) -> FollowedFiles {
-        let paths = source.file.paths().chain(&self.files).cloned().collect();
-        off_thread(move || FollowedFiles::new(&before, paths)).await
+    async fn watch_files(&self, source: &ConfigSource, before: FileDigests) -> FileWatcher {
+        let paths = source.file.paths().chain(&self.referenced_files).cloned().collect();
+        run_blocking(move || FileWatcher::new(&before, paths)).await
     }
 
     /// Puts in force what `load` gives, or changes nothing; returns whether it did. The log says so, with every
     /// error, and `weir_config_reloads_total` counts it.
-    pub async fn reload(&mut self, load: &Load) -> bool {
+    pub async fn reload(&mut self, load: &ConfigLoader) -> bool {
         self.reload_with(None, load).await
     }
 
-    fn record(&self, outcome: &Result<(), NotReloaded>) {
+    fn record_outcome(&self, outcome: &Result<(), ReloadFailure>) {
         let count = match outcome {
             Ok(()) => {
                 weir_telemetry::log::info!("configuration reloaded");
-                self.observed.reloads.note_read();
-                self.observed.note_meters();
-                self.warn_of_changes();
-                &self.observed.reloads.applied
+                self.parts.reloads.record_load();
+                self.parts.record_meters();
+                self.warn_about_overrides();
+                &self.parts.reloads.applied
             }
             Err(error) => {
                 for error in error.reasons() {
                     weir_telemetry::log::error!(%error, "configuration reload failed; keeping the previous configuration");
                 }
-                &self.observed.reloads.refused
+                &self.parts.reloads.rejected
             }
         };
         count.fetch_add(1, Relaxed);
-        let reasons = outcome.as_ref().err().into_iter().flat_map(NotReloaded::reasons);
-        self.observed.reloads.refusal.store(reasons.map(Arc::new).next());
+        let reasons = outcome.as_ref().err().into_iter().flat_map(ReloadFailure::reasons);
+        self.parts.reloads.last_error.store(reasons.map(Arc::new).next());
     }
 
     /// What was changed in the running cluster holds, whatever a file says: nobody should have to find out.
-    fn warn_of_changes(&self) {
+    fn warn_about_overrides(&self) {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
         for (rule, change) in changed {
@@ -177,47 +177,47 @@ impl Gateway {
         }
     }
 
-    async fn try_reload(&mut self, load: &Load) -> Result<(), NotReloaded> {
+    async fn try_reload(&mut self, load: &ConfigLoader) -> Result<(), ReloadFailure> {
         let load = Arc::clone(load);
-        let (preparation, addresses) = (self.proxy.preparation(), self.addresses.clone());
-        let reading = move || Read::new(&load, &preparation, &addresses);
-        let Read { files, prepared } = tokio::task::spawn_blocking(reading).await??;
+        let (preparation, addresses) = (self.proxy.reloader(), self.addresses.clone());
+        let read_config = move || LoadedConfig::new(&load, &preparation, &addresses);
+        let LoadedConfig { files, prepared } = tokio::task::spawn_blocking(read_config).await??;
         // Even if it is refused: it may be for one of them.
-        self.files = files;
-        let Prepared {
-            successor,
-            shown,
+        self.referenced_files = files;
+        let PreparedReload {
+            next,
+            bound,
             digest,
             credentials,
             problems,
         } = prepared?;
-        let listen = successor.addresses();
-        let filter = successor.config().log.filter.clone();
-        successor.looked_up().await;
-        let follower = self.ratelimit.as_ref().map(RatelimitService::follower);
-        let in_force = Arc::clone(&self.config);
+        let listen = next.addresses();
+        let filter = next.config().log.filter.clone();
+        next.wait_for_dns().await;
+        let follower = self.ratelimit.as_ref().map(RatelimitService::reloader);
+        let active = Arc::clone(&self.config);
         // Once this has begun, it comes to its end, whoever waits for it.
         let publish = move || {
-            successor.publish();
+            next.publish();
             // The limiter has its rules now.
             if let Some(follow) = follower {
-                follow(&shown);
+                follow(&bound);
             }
             weir_telemetry::log::set_filter(&filter);
-            in_force.swap(Arc::new(shown)).digest()
+            active.swap(Arc::new(bound)).digest()
         };
-        let former = tokio::task::spawn_blocking(publish).await?;
+        let previous = tokio::task::spawn_blocking(publish).await?;
         self.proxy.renew_addresses();
-        self.observed.reloads.problems.store(problems);
-        let mut told = self.cluster.set_credentials_digest(credentials).await;
-        if digest != former {
-            told = told.and(self.cluster.set_config_digest(digest).await);
+        self.parts.reloads.problems.store(problems);
+        let mut announced = self.cluster.set_credentials_digest(credentials).await;
+        if digest != previous {
+            announced = announced.and(self.cluster.set_config_digest(digest).await);
         }
         if self.addresses.listen != listen {
-            told = told.and(self.cluster.set_listen(&listen).await);
+            announced = announced.and(self.cluster.set_listen(&listen).await);
             self.addresses.listen = listen;
         }
-        if let Err(error) = told {
+        if let Err(error) = announced {
             weir_telemetry::log::warn!(%error, "failed to announce the new configuration to peers");
         }
         Ok(())
@@ -225,37 +225,37 @@ impl Gateway {
 }
 
 /// What came of reading a configuration that makes sense by itself.
-struct Read {
+struct LoadedConfig {
     /// What was read beside it.
     files: Vec<PathBuf>,
-    prepared: Result<Prepared, ReloadError>,
+    prepared: Result<PreparedReload, ReloadError>,
 }
 
 /// What can come into force.
-struct Prepared {
-    successor: Successor,
-    shown: Shown,
+struct PreparedReload {
+    next: NextGeneration,
+    bound: BoundConfig,
     digest: String,
     credentials: Option<String>,
     problems: Arc<Vec<weir_telemetry::problem::Problem>>,
 }
 
-impl Read {
+impl LoadedConfig {
     /// Blocks.
-    fn new(load: &Load, preparation: &Preparation, addresses: &Addresses) -> Result<Self, ConfigErrors> {
+    fn new(load: &ConfigLoader, preparation: &Reloader, addresses: &Addresses) -> Result<Self, ConfigErrors> {
         let config = load()?;
         let files = config.files_read_at_reload();
-        let prepared = preparation.prepare(config).map(|successor| {
+        let prepared = preparation.prepare(config).map(|next| {
             let addresses = Addresses {
-                listen: successor.addresses(),
+                listen: next.addresses(),
                 ..addresses.clone()
             };
-            Prepared {
-                digest: successor.config().digest(),
-                credentials: successor.config().credentials_digest(),
-                problems: super::problems::of_config(successor.config()),
-                shown: addresses.shown_in(successor.config()),
-                successor,
+            PreparedReload {
+                digest: next.config().digest(),
+                credentials: next.config().credentials_digest(),
+                problems: super::problems::config_problems(next.config()),
+                bound: addresses.apply_to(next.config()),
+                next,
             }
         });
         Ok(Self { files, prepared })
@@ -263,7 +263,7 @@ impl Read {
 }
 
 /// Ends when the objects of a cluster ask for something else; never without any.
-async fn asked_anew(objects: Option<&ClusterObjects>) {
+async fn resources_changed(objects: Option<&KubernetesState>) {
     match objects {
         Some(objects) => objects.changed().await,
         None => pending().await,
@@ -271,14 +271,14 @@ async fn asked_anew(objects: Option<&ClusterObjects>) {
 }
 
 /// Ends when a file of the configuration in force has changed; never where nobody is to look.
-async fn changed(config: &ArcSwap<Shown>, files: &mut FollowedFiles) {
+async fn files_changed(config: &ArcSwap<BoundConfig>, files: &mut FileWatcher) {
     let Some(interval) = config.load().reload.interval else {
         return pending().await;
     };
     loop {
         tokio::time::sleep(interval).await;
         let paths = files.paths();
-        let now = off_thread(move || Look::at(paths)).await;
+        let now = run_blocking(move || FileDigests::at(paths)).await;
         if files.is_settled_change(now) {
             return;
         }
@@ -286,7 +286,7 @@ async fn changed(config: &ArcSwap<Shown>, files: &mut FollowedFiles) {
 }
 
 /// Files may be slow: on a network, say.
-async fn off_thread<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> T {
-    let looked = tokio::task::spawn_blocking(look).await;
-    looked.expect("looking at files does not panic")
+async fn run_blocking<T: Send + 'static>(task: impl FnOnce() -> T + Send + 'static) -> T {
+    let result = tokio::task::spawn_blocking(task).await;
+    result.expect("looking at files does not panic")
 }

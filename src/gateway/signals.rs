@@ -48,12 +48,12 @@ impl StopSignals {
 }
 
 /// The signals that must not end a node: SIGHUP reloads it, SIGUSR1 reopens its access log, and SIGUSR2 is ignored.
-pub struct Hangups {
+pub struct ControlSignals {
     pub(super) reload: Signal,
     pub(super) reopen: Signal,
 }
 
-impl Hangups {
+impl ControlSignals {
     /// Installs their handlers for the life of the process. Signals are remembered from now on.
     ///
     /// # Errors

@@ -6,7 +6,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_auth::PublishedKeys;
+use weir_auth::JwksCache;
 use weir_cluster::ClusterHandle;
 use weir_node::Monitor;
 use weir_proxy::ProxyMetrics;
@@ -17,8 +17,8 @@ const URL_BYTES_MAX: usize = 200;
 
 /// Returns a problem for each key set whose last fetch failed.
 pub(super) fn problems(proxy: &ProxyMetrics) -> Vec<Problem> {
-    let problem = |keys: &PublishedKeys| {
-        let (url, why) = (url_of(keys), keys.failure()?);
+    let problem = |keys: &JwksCache| {
+        let (url, why) = (truncated_url(keys), keys.last_error()?);
         Some(match keys.has_keys() {
             true => Problem::SigningKeysStale { url, why },
             false => Problem::SigningKeysMissing { url, why },
@@ -31,7 +31,7 @@ pub(super) fn problems(proxy: &ProxyMetrics) -> Vec<Problem> {
         .collect()
 }
 
-fn url_of(keys: &PublishedKeys) -> String {
+fn truncated_url(keys: &JwksCache) -> String {
     let mut url = keys.url().to_string();
     url.truncate(url.floor_char_boundary(URL_BYTES_MAX));
     url
@@ -45,7 +45,7 @@ pub(super) struct KeyWait {
 
 impl KeyWait {
     /// Whether the node must still wait. Call it only when all other conditions are met, because the first `false` is final.
-    pub(super) fn lasts(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
+    pub(super) fn must_wait(&self, proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor: &Monitor) -> bool {
         if !self.has_ended.load(Relaxed) && !peer_has_missing_keys(proxy, cluster, monitor) {
             self.has_ended.store(true, Relaxed);
         }
@@ -59,7 +59,7 @@ fn peer_has_missing_keys(proxy: &ProxyMetrics, cluster: &ClusterHandle, monitor:
     let missing: Vec<_> = keys
         .iter()
         .filter(|keys| !keys.has_keys())
-        .map(|keys| url_of(keys))
+        .map(|keys| truncated_url(keys))
         .collect();
     let (members, unready, problems) = (cluster.members(), cluster.missing(), monitor.peer_problems());
     let peers = members

@@ -58,7 +58,7 @@ impl Connector {
             .split([',', ' '])
             .filter(|entry| !entry.is_empty())
         {
-            match exemption(entry) {
+            match parse_no_proxy(entry) {
                 (host, Some(port)) => exempt_ports.push((port, host.to_owned())),
                 (host, None) => exempt.push(host.to_owned()),
             }
@@ -78,7 +78,7 @@ impl Connector {
     ///
     /// # Errors
     /// The name cannot be resolved, or no address accepts the connection.
-    pub async fn direct(&self, host: &str, port: u16) -> io::Result<TcpStream> {
+    pub async fn connect_direct(&self, host: &str, port: u16) -> io::Result<TcpStream> {
         let resolver = self
             .servers
             .lock()
@@ -87,19 +87,19 @@ impl Connector {
         let found = look_up(&resolver, host, &[]).await;
         let found =
             found.map_err(|error| io::Error::other(format!("DNS lookup of `{host}` failed: {error}")))?;
-        race(interleave(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
+        connect_first(interleave(&found.addresses).map(|ip| SocketAddr::new(ip, port))).await
     }
 
     /// Connects through a CONNECT tunnel if `HTTPS_PROXY` applies to `host`, and otherwise directly.
     ///
     /// # Errors
     /// The server or the proxy is unreachable, or the proxy rejects the tunnel.
-    pub async fn tunneled(&self, host: &str, port: u16) -> io::Result<TcpStream> {
+    pub async fn connect_tunneled(&self, host: &str, port: u16) -> io::Result<TcpStream> {
         let Some((target, proxy)) = self.proxy_for("https", host, port) else {
-            return self.direct(host, port).await;
+            return self.connect_direct(host, port).await;
         };
         let failed = |error: &dyn std::fmt::Display| proxy_error("HTTPS_PROXY", &proxy, error);
-        let mut stream = Some(self.to_proxy(&proxy).await.map_err(|error| failed(&error))?);
+        let mut stream = Some(self.connect_to_proxy(&proxy).await.map_err(|error| failed(&error))?);
         let connected = tower::service_fn(move |_| {
             let stream = stream.take().map(TokioIo::new);
             std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
@@ -116,11 +116,11 @@ impl Connector {
     ///
     /// # Errors
     /// The server or the proxy is unreachable.
-    pub async fn http(&self, host: &str, port: u16) -> io::Result<HttpConnection> {
+    pub async fn connect_http(&self, host: &str, port: u16) -> io::Result<HttpConnection> {
         let Some((_, proxy)) = self.proxy_for("http", host, port) else {
-            return self.direct(host, port).await.map(HttpConnection::Direct);
+            return self.connect_direct(host, port).await.map(HttpConnection::Direct);
         };
-        let stream = self.to_proxy(&proxy).await;
+        let stream = self.connect_to_proxy(&proxy).await;
         let stream = stream.map_err(|error| proxy_error("HTTP_PROXY", &proxy, &error))?;
         Ok(HttpConnection::Proxied(stream, proxy.basic_auth().cloned()))
     }
@@ -142,18 +142,18 @@ impl Connector {
         (!is_exempt).then_some((target, proxy))
     }
 
-    async fn to_proxy(&self, proxy: &Intercept) -> io::Result<TcpStream> {
+    async fn connect_to_proxy(&self, proxy: &Intercept) -> io::Result<TcpStream> {
         let uri = proxy.uri();
         if uri.scheme_str() != Some("http") {
             return Err(io::Error::other("only `http://` proxies are supported"));
         }
         let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-        self.direct(host, uri.port_u16().unwrap_or(80)).await
+        self.connect_direct(host, uri.port_u16().unwrap_or(80)).await
     }
 }
 
 /// Splits an entry of `NO_PROXY` into a host pattern for [`Matcher`] and a port. As in Go, `*.NAME` and `HOST:PORT` are valid.
-fn exemption(entry: &str) -> (&str, Option<u16>) {
+fn parse_no_proxy(entry: &str) -> (&str, Option<u16>) {
     let (host, port) = match entry
         .rsplit_once(':')
         .map(|(host, port)| (host, port.parse().ok()))
@@ -197,7 +197,7 @@ fn interleave(addresses: &[IpAddr]) -> impl Iterator<Item = IpAddr> + use<> {
 }
 
 /// Starts the next attempt when one fails or takes [`ATTEMPT_DELAY`], and returns the first connection.
-async fn race(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
+async fn connect_first(mut addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let (mut attempts, mut first_error) = (JoinSet::new(), None);
     loop {
         if let Some(address) = addresses.next() {
@@ -247,10 +247,10 @@ mod tests {
         // Linux ignores further SYNs once the backlog is full.
         let _queued = TcpStream::connect(addresses[1]).await.unwrap();
         assert_eq!(
-            race(addresses.into_iter()).await.unwrap().peer_addr().unwrap(),
+            connect_first(addresses.into_iter()).await.unwrap().peer_addr().unwrap(),
             addresses[2]
         );
-        let error = race(addresses.into_iter().take(1)).await.unwrap_err();
+        let error = connect_first(addresses.into_iter().take(1)).await.unwrap_err();
         assert!(
             error.to_string().starts_with(&addresses[0].to_string()),
             "{error}"
@@ -327,7 +327,7 @@ mod tests {
                     .unwrap();
                 String::from_utf8(request).unwrap()
             };
-            let (request, connected) = tokio::join!(proxy, connector.tunneled("id.test", 8443));
+            let (request, connected) = tokio::join!(proxy, connector.connect_tunneled("id.test", 8443));
             assert!(
                 request.starts_with("CONNECT id.test:8443 ") && request.contains("Basic YW5uOmh1c2g="),
                 "{request}"

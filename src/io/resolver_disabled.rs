@@ -9,7 +9,7 @@ mod lookup;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-pub use lookup::{Found, Guise, Patience, Target, Targets, Unresolved};
+pub use lookup::{ResolvedAddresses, CacheBypassFlags, RetryPolicy, SrvTarget, SrvTargets, ResolveError};
 
 /// Creates resolvers.
 #[derive(Debug)]
@@ -21,12 +21,12 @@ pub struct Resolver;
 
 impl NameServers {
     /// Uses the system's name servers and timeouts.
-    pub fn new(_addresses: &[SocketAddr], _patience: Option<Patience>) -> Self {
+    pub fn new(_addresses: &[SocketAddr], _retry: Option<RetryPolicy>) -> Self {
         Self
     }
 
     /// Returns the resolver.
-    pub fn resolver_in(&mut self, _guise: Guise) -> Resolver {
+    pub fn resolver_with(&mut self, _flags: CacheBypassFlags) -> Resolver {
         Resolver
     }
 }
@@ -34,14 +34,14 @@ impl NameServers {
 /// Returns the addresses of `name`.
 ///
 /// # Errors
-/// Always [`Unresolved::Failed`], because the standard library does not distinguish a missing name from a failed query.
-pub async fn look_up(_resolver: &Resolver, name: &str, _known: &[IpAddr]) -> Result<Found, Unresolved> {
+/// Always [`ResolveError::Failed`], because the standard library does not distinguish a missing name from a failed query.
+pub async fn look_up(_resolver: &Resolver, name: &str, _known: &[IpAddr]) -> Result<ResolvedAddresses, ResolveError> {
     let found = tokio::net::lookup_host((name, 0)).await;
-    let found = found.map_err(|error| Unresolved::Failed(error.to_string()))?;
-    Ok(Found {
+    let found = found.map_err(|error| ResolveError::Failed(error.to_string()))?;
+    Ok(ResolvedAddresses {
         addresses: found.map(|address| address.ip()).collect(),
         ttl: Duration::ZERO,
-        failed: None,
+        error: None,
     })
 }
 
@@ -53,7 +53,7 @@ pub async fn look_up_targets(
     _resolver: &Resolver,
     _name: &str,
     _records_max: usize,
-    _known: &[Target],
-) -> Result<Option<Targets>, Unresolved> {
+    _known: &[SrvTarget],
+) -> Result<Option<SrvTargets>, ResolveError> {
     Ok(None)
 }

@@ -60,10 +60,10 @@ pub fn probe_host(ip: IpAddr) -> io::Result<()> {
     UdpSocket::bind((ip, 0)).map(drop)
 }
 
-fn open(address: SocketAddr, share: bool) -> io::Result<StdListener> {
+fn open(address: SocketAddr, reuse_port: bool) -> io::Result<StdListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;
-    socket.set_reuse_port(share)?;
+    socket.set_reuse_port(reuse_port)?;
     socket.set_nonblocking(true)?;
     // A small response must not wait for the acknowledgment of the previous one. Accepted sockets inherit the option.
     socket.set_tcp_nodelay(true)?;
@@ -73,7 +73,7 @@ fn open(address: SocketAddr, share: bool) -> io::Result<StdListener> {
 }
 
 /// Whether a connection failed since this machine has no descriptor, port or memory left for it.
-pub fn is_of_this_machine(error: &io::Error) -> bool {
+pub fn is_local_exhaustion(error: &io::Error) -> bool {
     use libc::{EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM};
     let code = error.raw_os_error();
     code.is_some_and(|code| [EADDRNOTAVAIL, EMFILE, ENFILE, ENOBUFS, ENOMEM].contains(&code))
@@ -111,7 +111,7 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
 
 /// Errors that Linux reports at accept although they concern only the connection that would have been
 /// accepted (accept(2), "Error handling").
-pub fn is_of_one_connection(error: &io::Error) -> bool {
+pub fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     [ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted].contains(&error.kind())
 }

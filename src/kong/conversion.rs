@@ -2,13 +2,13 @@
 
 use weir_auth::CredentialHash;
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, Layer, Node, Surroundings};
+use weir_config::{Config, ConfigError, ConfigErrors, Layer, Node, HostInfo};
 
 use crate::converter::Converter;
-use crate::input::{self, Notes, Source, Substitutions, Variables};
+use crate::input::{self, Diagnostics, KongFile, Substitutions, Variables};
 use crate::model::Model;
-use crate::plugins::Policies;
-use crate::summary::{Outline, Summary};
+use crate::plugins::PolicyMapping;
+use crate::summary::{RouteOutline, Summary};
 
 /// What came of a file.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ pub struct Conversion {
 
 /// What came of a tree.
 #[derive(Clone, Debug)]
-pub struct Converted {
+pub struct TreeConversion {
     /// The configuration.
     pub document: Item,
     /// What has no equivalent, and what happens instead.
@@ -37,8 +37,8 @@ pub struct Converted {
 /// # Errors
 /// When the text is too large, no YAML or no configuration of Kong's, when it contradicts itself, or when Weir refuses
 /// what it comes to.
-pub fn convert(name: &str, text: &str, policies: Policies) -> Result<Conversion, ConfigErrors> {
-    let source = Source {
+pub fn convert(name: &str, text: &str, policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
+    let source = KongFile {
         name: name.to_owned(),
         text: text.to_owned(),
     };
@@ -51,13 +51,13 @@ pub fn convert(name: &str, text: &str, policies: Policies) -> Result<Conversion,
 /// # Errors
 /// As [`convert`].
 pub fn convert_all(
-    sources: &[Source],
-    policies: Policies,
+    sources: &[KongFile],
+    policies: PolicyMapping,
     variables: Variables<'_>,
 ) -> Result<Conversion, ConfigErrors> {
-    let mut root = input::merged(sources)?;
-    input::fill(&mut root, variables);
-    conversion(sources, &root, policies, Substitutions::default(), variables)
+    let mut root = input::merge_files(sources)?;
+    input::substitute(&mut root, variables);
+    to_conversion(sources, &root, policies, Substitutions::default(), variables)
 }
 
 /// Converts files to the text of a configuration file, in which the variables of secret settings remain references and need not
@@ -65,39 +65,39 @@ pub fn convert_all(
 ///
 /// # Errors
 /// As [`convert`], and if the value of a vault reference would be written.
-pub fn export(sources: &[Source], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
-    let mut root = input::merged(sources)?;
+pub fn export(sources: &[KongFile], variables: Variables<'_>) -> Result<Conversion, ConfigErrors> {
+    let mut root = input::merge_files(sources)?;
     // Valid as a key, a header value and base64, and unique.
-    let stand_in = |name: &str| {
+    let dummy_value = |name: &str| {
         CredentialHash::of_key(name.as_bytes())
             .to_string()
             .replace("sha256:", "")
     };
     // A trial conversion finds the variables that need no value.
     let mut trial = root.clone();
-    let all = |name: &str| variables(name).or_else(|| Some(stand_in(name)));
-    let notes = Notes::with(input::fill(&mut trial, &all));
-    translate("", &trial, Policies::Followed, &notes);
-    let optional = notes.substitutions.only_referenced();
+    let all = |name: &str| variables(name).or_else(|| Some(dummy_value(name)));
+    let notes = Diagnostics::new(input::substitute(&mut trial, &all));
+    translate("", &trial, PolicyMapping::Followed, &notes);
+    let optional = notes.substitutions.optional_variables();
 
-    let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| stand_in(name)));
-    let substitutions = input::fill(&mut root, &needed);
-    conversion(sources, &root, Policies::Followed, substitutions, variables)
+    let needed = |name: &str| variables(name).or_else(|| optional.contains(name).then(|| dummy_value(name)));
+    let substitutions = input::substitute(&mut root, &needed);
+    to_conversion(sources, &root, PolicyMapping::Followed, substitutions, variables)
 }
 
-fn conversion(
-    sources: &[Source],
+fn to_conversion(
+    sources: &[KongFile],
     root: &Node,
-    policies: Policies,
+    policies: PolicyMapping,
     substitutions: Substitutions,
     variables: Variables<'_>,
 ) -> Result<Conversion, ConfigErrors> {
     let name = sources.first().map_or("", |source| source.name.as_str());
-    let (converted, summary) = converted(name, root, policies, Notes::with(substitutions), variables)?;
+    let (result, summary) = convert_root(name, root, policies, Diagnostics::new(substitutions), variables)?;
     Ok(Conversion {
-        yaml: converted.document.to_configuration_file(),
-        layer: converted.document.into_layer(),
-        findings: converted.findings,
+        yaml: result.document.to_configuration_file(),
+        layer: result.document.into_layer(),
+        findings: result.findings,
         summary,
     })
 }
@@ -106,41 +106,41 @@ fn conversion(
 ///
 /// # Errors
 /// As [`convert`].
-pub fn convert_tree(tree: &Item, policies: Policies) -> Result<Converted, ConfigErrors> {
+pub fn convert_tree(tree: &Item, policies: PolicyMapping) -> Result<TreeConversion, ConfigErrors> {
     let mut root = tree.clone().into_node();
     input::forbid_vaults(&mut root);
-    converted("", &root, policies, Notes::default(), &|_| None).map(|(converted, _)| converted)
+    convert_root("", &root, policies, Diagnostics::default(), &|_| None).map(|(result, _)| result)
 }
 
-fn translate(name: &str, root: &Node, policies: Policies, notes: &Notes) -> (Item, Vec<Outline>) {
+fn translate(name: &str, root: &Node, policies: PolicyMapping, notes: &Diagnostics) -> (Item, Vec<RouteOutline>) {
     let model = Model::read(root, notes);
     let converter = Converter::new(&model, notes);
     let document = converter.document(name, &root.origin, policies);
     (document, converter.outlines())
 }
 
-fn converted(
+fn convert_root(
     name: &str,
     root: &Node,
-    policies: Policies,
-    notes: Notes,
+    policies: PolicyMapping,
+    notes: Diagnostics,
     variables: Variables<'_>,
-) -> Result<(Converted, Summary), ConfigErrors> {
+) -> Result<(TreeConversion, Summary), ConfigErrors> {
     let (document, outlines) = translate(name, root, policies, &notes);
     let about_variables = notes
         .substitutions
-        .conclude(variables, |at, problem, remedy| notes.wrong(at, problem, remedy));
-    let (mut findings, concern) = notes.conclude()?;
-    let concerning = findings.iter().zip(concern).filter(|(_, concerns)| *concerns);
+        .finish(variables, |at, problem, remedy| notes.error(at, problem, remedy));
+    let (mut findings, affects_requests) = notes.finish()?;
+    let relevant = findings.iter().zip(affects_requests).filter(|(_, concerns)| *concerns);
     let summary = Summary::new(
         &outlines,
-        &concerning.map(|(finding, _)| finding).collect::<Vec<_>>(),
+        &relevant.map(|(finding, _)| finding).collect::<Vec<_>>(),
     );
     findings.extend(about_variables);
-    let anywhere = Surroundings {
+    let environment = HostInfo {
         host_name: Some("kong".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
-    Config::resolve(document.clone().into_layer(), &anywhere)?;
-    Ok((Converted { document, findings }, summary))
+    Config::resolve(document.clone().into_layer(), &environment)?;
+    Ok((TreeConversion { document, findings }, summary))
 }

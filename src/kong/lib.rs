@@ -27,9 +27,9 @@ mod summary;
 mod tests;
 mod upstreams;
 
-pub use conversion::{Conversion, Converted, convert, convert_all, convert_tree, export};
-pub use input::{KONG_FILE_BYTES_MAX, Source, Variables};
-pub use model::{LIMITING, WATCHING};
-pub use plugins::{Policies, redirect_to};
-pub use routes::beginning;
+pub use conversion::{Conversion, TreeConversion, convert, convert_all, convert_tree, export};
+pub use input::{KONG_FILE_BYTES_MAX, KongFile, Variables};
+pub use model::{LIMIT_PLUGINS, OBSERVABILITY};
+pub use plugins::{PolicyMapping, redirect_to};
+pub use routes::prefix_regex;
 pub use summary::Summary;

@@ -8,19 +8,19 @@ const CHARS_MAX: usize = 58;
 
 /// The names that are taken among routes, upstreams or rules.
 #[derive(Default)]
-pub(crate) struct Names(HashSet<String>);
+pub(crate) struct UniqueNames(HashSet<String>);
 
-impl Names {
+impl UniqueNames {
     /// Returns a valid name that resembles `text` and is not taken yet.
     pub(crate) fn unique(&mut self, text: &str) -> String {
-        let fits = |c: char| {
+        let sanitize = |c: char| {
             if c.is_ascii_alphanumeric() || "-_.".contains(c) {
                 c
             } else {
                 '-'
             }
         };
-        let mut name: String = text.chars().take(CHARS_MAX).map(fits).collect();
+        let mut name: String = text.chars().take(CHARS_MAX).map(sanitize).collect();
         if name.is_empty() {
             "unnamed".clone_into(&mut name);
         }

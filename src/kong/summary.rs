@@ -17,21 +17,21 @@ pub struct Summary {
 }
 
 /// One of Kong's routes, with the places in the file that say something of it.
-pub(super) struct Outline {
-    pub(super) places: Vec<String>,
+pub(super) struct RouteOutline {
+    pub(super) key_paths: Vec<String>,
     /// What keeps it closed.
     pub(super) closed_by: Option<String>,
 }
 
 impl Summary {
     /// That of `routes`, of which `findings` say what differs.
-    pub(super) fn new(routes: &[Outline], findings: &[&ConfigError]) -> Self {
+    pub(super) fn new(routes: &[RouteOutline], findings: &[&ConfigError]) -> Self {
         let mut summary = Self::default();
         for route in routes {
             let concerns =
-                |finding: &&&ConfigError| route.places.iter().any(|place| is_in(&finding.key, place));
+                |finding: &&&ConfigError| route.key_paths.iter().any(|parent| is_within(&finding.key, parent));
             match &route.closed_by {
-                Some(opener) => *summary.closed.entry(opener.clone()).or_default() += 1,
+                Some(cause) => *summary.closed.entry(cause.clone()).or_default() += 1,
                 None if findings.iter().any(|finding| concerns(&finding)) => summary.different += 1,
                 None => summary.same += 1,
             }
@@ -47,8 +47,8 @@ impl Summary {
 }
 
 /// Whether `key` is `place`, or in it; the routes of a service have places of their own.
-fn is_in(key: &str, place: &str) -> bool {
-    match key.strip_prefix(place) {
+fn is_within(key: &str, parent: &str) -> bool {
+    match key.strip_prefix(parent) {
         Some(rest) => rest.is_empty() || (rest.starts_with('.') && !rest.starts_with(".routes[")),
         None => false,
     }
@@ -71,10 +71,10 @@ impl fmt::Display for Summary {
             (closed, "closed (503 until resolved)"),
         ];
         let parts = parts.iter().filter(|(count, _)| *count > 0);
-        let parts: Vec<_> = parts.map(|(count, what)| format!("{count} {what}")).collect();
+        let parts: Vec<_> = parts.map(|(count, label)| format!("{count} {label}")).collect();
         write!(f, "{all} {routes}: {}", parts.join(", "))?;
-        for (opener, count) in &self.closed {
-            write!(f, "\n  {count} closed by {opener}")?;
+        for (cause, count) in &self.closed {
+            write!(f, "\n  {count} closed by {cause}")?;
         }
         Ok(())
     }
@@ -94,8 +94,8 @@ mod tests {
             problem: String::new(),
             remedy: String::new(),
         };
-        let route = |places: &[&str], closed_by: Option<&str>| Outline {
-            places: places.iter().map(ToString::to_string).collect(),
+        let route = |key_paths: &[&str], closed_by: Option<&str>| RouteOutline {
+            key_paths: key_paths.iter().map(ToString::to_string).collect(),
             closed_by: closed_by.map(str::to_owned),
         };
         let routes = [

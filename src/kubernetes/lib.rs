@@ -1,7 +1,7 @@
 //! Translates Kubernetes objects into a configuration, Services, statuses and Events.
 //!
 //! This crate does no I/O and reads no clock. `weir-controller` supplies the objects and writes the results. An invalid object affects
-//! only itself. Start at [`answer`], which runs all steps.
+//! only itself. Start at [`translate`], which runs all steps.
 //!
 //! Each module depends only on those before it:
 //!
@@ -13,7 +13,7 @@
 //! - `validation`: confines each configuration error to its object.
 //! - `route_model`: the intermediate form of all routes.
 //! - `kong`: Kong's plugins, consumers and annotations.
-//! - `gateway_api`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
+//! - `default_group`: Gateways, listeners, `HTTPRoute`s and `GRPCRoute`s.
 //! - `route_table`: orders the attached routes into the proxy's route table.
 //! - `limit_policy`: `LimitPolicy` objects as rate limit rules.
 //! - `ingress`: Ingresses, with the annotations of ingress-nginx.
@@ -40,9 +40,9 @@ mod translate;
 mod validation;
 
 pub use backend::endpoints_with;
-pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict};
+pub use check::{CheckedObject, MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult};
 pub use options::{NginxConfigMap, Options as ControllerOptions, ReservedNames};
 pub use references::references;
 pub use report::{Event, Status, Unenforced};
 pub use resources::{Json, Kind, Manifest, Name, Objects, Resource};
-pub use translate::{Answer, answer};
+pub use translate::{Translation, translate};

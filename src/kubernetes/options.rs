@@ -11,7 +11,7 @@ use crate::document::section_of;
 use crate::resources::Name;
 
 /// The label that assigns a Service to an installation of Weir.
-const INSTANCE: &str = "weir-gateway.github.io/instance";
+const INSTANCE_LABEL: &str = "weir-gateway.github.io/instance";
 
 /// The inputs of the translation other than the objects.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub struct Options {
     pub shared_hosts: Vec<String>,
     /// Whether every other host is reserved for the namespace with its oldest route.
     pub has_exclusive_hosts: bool,
-    /// The [`crate::Answer::nginx_settings`] of the previous translation.
+    /// The [`crate::Translation::nginx_settings`] of the previous translation.
     pub last_nginx_settings: Option<String>,
     /// The address that the listeners bind.
     pub address: IpAddr,
@@ -103,7 +103,7 @@ impl Default for Options {
 pub(crate) const KONG_CONTROLLER: &str = "konghq.com/kic-gateway-controller";
 
 /// The class annotation, for objects without a class in their `spec`.
-pub(crate) const CLASS: &str = "kubernetes.io/ingress.class";
+pub(crate) const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
 
 impl Options {
     /// The controllers of the classes whose Gateways are Weir's.
@@ -113,7 +113,7 @@ impl Options {
     }
 
     /// Returns the configuration sections that rule validation depends on.
-    pub(crate) fn modes(&self) -> Item {
+    pub(crate) fn sync_sections(&self) -> Item {
         let sync = section_of(&Origin::Nowhere, &[("mode", &self.mode)]);
         let bounded = section_of(
             &Origin::Nowhere,
@@ -126,15 +126,15 @@ impl Options {
     }
 
     /// Whether an object with `annotations` has no class, or one of Weir's.
-    pub(crate) fn is_own(&self, annotations: &BTreeMap<String, String>) -> bool {
+    pub(crate) fn manages(&self, annotations: &BTreeMap<String, String>) -> bool {
         let is_known = |class: &String| class == "weir" || self.take_over.contains(class);
-        annotations.get(CLASS).is_none_or(is_known)
+        annotations.get(CLASS_ANNOTATION).is_none_or(is_known)
     }
 
-    /// Returns the labels that identify the Services of [`crate::Answer::services`].
+    /// Returns the labels that identify the Services of [`crate::Translation::services`].
     #[must_use]
     pub fn service_labels(&self) -> BTreeMap<String, String> {
-        [(INSTANCE.to_owned(), self.instance.clone())].into()
+        [(INSTANCE_LABEL.to_owned(), self.instance.clone())].into()
     }
 }
 

@@ -9,7 +9,7 @@ use crate::options::Options;
 use crate::report::Diagnostics;
 use crate::resources::spec::gateway::{BackendTlsPolicySpec, GatewaySpec, Listener};
 use crate::resources::spec::kong::{Consumer, Plugin};
-use crate::resources::{Grants, Kind, Name, Objects, Part, Reference, has_name_characters};
+use crate::resources::{Grants, Kind, Name, Objects, Lenient, Reference, has_name_characters};
 
 /// The longest name of an object (RFC 1123 subdomain).
 const NAME_BYTES_MAX: usize = 253;
@@ -37,7 +37,7 @@ impl Kind {
 pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)> {
     // Invalid objects are reported by the translation.
     let notes = &mut Vec::new();
-    let mut found = of_gateways(objects, options, notes);
+    let mut found = gateway_references(objects, options, notes);
     let ingresses = Ingresses::read(objects, options, &mut Diagnostics::default(), notes);
     let secrets = ingresses.secrets().chain(options.default_certificate.clone());
     found.extend(secrets.map(|name| (Kind::Secret, name)));
@@ -45,38 +45,38 @@ pub fn references(objects: &Objects, options: &Options) -> BTreeSet<(Kind, Name)
     if options.take_over.contains("nginx") {
         found.insert((Kind::ConfigMap, options.nginx_config_map.name()));
     }
-    for policy in objects.each::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes) {
+    for policy in objects.parse_each::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes) {
         let authorities = policy.spec.validation.ca_certificate_refs.iter();
         found.extend(authorities.map(|one| (Kind::ConfigMap, one.target(&policy.name.namespace))));
     }
     for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-        for plugin in objects.all_flat::<Plugin>(kind, notes) {
+        for plugin in objects.parse_all_flat::<Plugin>(kind, notes) {
             let patches = plugin.spec.config_patches.iter().map(|patch| &patch.value_from);
             let sources = plugin.spec.config_from.iter().chain(patches);
             found.extend(sources.map(|source| (Kind::Secret, source.secret(&plugin.name.namespace))));
         }
     }
-    for consumer in objects.all_flat::<Consumer>(Kind::KongConsumer, notes) {
-        if options.is_own(&consumer.metadata.annotations) {
+    for consumer in objects.parse_all_flat::<Consumer>(Kind::KongConsumer, notes) {
+        if options.manages(&consumer.metadata.annotations) {
             let secrets = consumer.spec.credentials.iter();
             found.extend(secrets.map(|name| (Kind::Secret, Name::new(&*consumer.name.namespace, name))));
         }
     }
-    for (service, object) in objects.of(Kind::Service) {
+    for (service, object) in objects.iter(Kind::Service) {
         let annotations = object.metadata().unwrap_or_default().annotations;
         let named = kong_annotations::references(&annotations);
         found.extend(named.map(|(_, kind, name)| (kind, Name::new(&*service.namespace, name))));
     }
-    found.retain(|(_, name)| is_valid(&name.namespace) && is_valid(&name.name));
+    found.retain(|(_, name)| is_valid_name(&name.namespace) && is_valid_name(&name.name));
     found
 }
 
-fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> BTreeSet<(Kind, Name)> {
+fn gateway_references(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> BTreeSet<(Kind, Name)> {
     let grants = Grants::read(objects, notes);
     let classes = gateways::classes(objects, options, notes);
     let sets = listener_sets::by_parent(objects, notes);
     let mut found = BTreeSet::new();
-    for gateway in objects.each::<GatewaySpec>(Kind::Gateway, notes) {
+    for gateway in objects.parse_each::<GatewaySpec>(Kind::Gateway, notes) {
         if classes
             .iter()
             .all(|class| class.name.name != gateway.spec.gateway_class_name)
@@ -86,11 +86,11 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
         let own = (Kind::Gateway, &*gateway.name.namespace);
         let mut add = |from: (Kind, &str), kind, references: &[Reference]| {
             let names = references.iter().map(|one| one.target(from.1));
-            let permitted = names.filter(|name| grants.permit(from, kind, name));
+            let permitted = names.filter(|name| grants.permits(from, kind, name));
             found.extend(permitted.map(|name| (kind, name)));
         };
-        let mut add_certificates = |from, listeners: &[Part<Listener>]| {
-            for listener in listeners.iter().filter_map(Part::known) {
+        let mut add_certificates = |from, listeners: &[Lenient<Listener>]| {
+            for listener in listeners.iter().filter_map(Lenient::valid) {
                 add(from, Kind::Secret, &listener.tls.certificate_refs);
             }
         };
@@ -115,7 +115,7 @@ fn of_gateways(objects: &Objects, options: &Options, notes: &mut Vec<String>) ->
     found
 }
 
-fn is_valid(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     name.len() <= NAME_BYTES_MAX
         && name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && has_name_characters(name)

@@ -25,24 +25,24 @@ mod monitor;
 pub mod peers;
 pub mod secrets;
 
-pub use self::counts::waits::{EndedWaits, WaitCounts};
-pub use self::counts::{DecisionCounts, DecisionTotals, DenialReading, RuleReading};
-pub use self::decision::{Announcement, Attempt, Decider, Pending, WaitBudget};
+pub use self::counts::waits::{CompletedWaits, WaitCounts};
+pub use self::counts::{DecisionCounts, DecisionTotals, DenialStats, RuleStats};
+pub use self::decision::{Announcement, AttemptResult, Decider, PendingDecision, WaitBudget};
 pub use self::monitor::{
-    AuditedLimit, CapacityReading, ClusterState, LeaseReading, Monitor, Sources, periods_by_id,
+    AuditedLimit, CapacityStats, ClusterState, LeaseStats, Monitor, MonitorSources, periods_by_id,
 };
 pub use counts::rules::RuleCounters;
-pub use counts::sharded::{Tallies, Tally};
+pub use counts::sharded::{ShardedMap, Sharded};
 pub use lifecycle::{Node, Startup};
 
 /// The building blocks of the decision sequence.
 pub mod admission {
     pub use weir_telemetry::clock::wall_clock;
-    pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
+    pub use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
-    pub use crate::counts::waits::{ConfirmationWaits, WaitEnd, WaitLog};
-    pub use crate::decision::announce::{ANNOUNCE_MAX, Announced, OnDue};
+    pub use crate::counts::waits::{LeaseWaits, WaitOutcome, WaitLog};
+    pub use crate::decision::announce::{ANNOUNCE_MAX, FlushFuture, GossipWaker};
     pub use crate::decision::pause::resync_after_pause as get_in_touch;
     pub use crate::decision::slots::Slots;
-    pub use crate::decision::wait::Rights;
+    pub use crate::decision::wait::AdmissionDriver;
 }

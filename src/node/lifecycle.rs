@@ -14,9 +14,9 @@ use weir_telemetry::clock::{since_epoch, wall_clock};
 use weir_telemetry::metrics::micros;
 use weir_telemetry::problem::Problem;
 
-use crate::decision::announce::{Announced, OnDue};
+use crate::decision::announce::{FlushFuture, GossipWaker};
 use crate::memory::usage::default_budget_bytes;
-use crate::monitor::{Monitor, Sources};
+use crate::monitor::{Monitor, MonitorSources};
 
 /// The longest wait for peers to acknowledge the final counts and the token handoff: many rounds of repair, and well below the
 /// 30 s that Kubernetes grants.
@@ -27,7 +27,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Startup {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
-    on_due: OnDue,
+    gossip_waker: GossipWaker,
     signals: Signals,
 }
 
@@ -35,7 +35,7 @@ pub struct Startup {
 pub struct Node {
     replica: ReplicaId,
     limiter: Arc<Limiter>,
-    on_due: OnDue,
+    gossip_waker: GossipWaker,
     cluster: Arc<ClusterHandle>,
     monitor: Arc<Monitor>,
     /// Runs the monitor; aborted on drop.
@@ -71,7 +71,7 @@ impl Startup {
                 generation: Generation(micros(since_epoch())),
             },
             limiter: Arc::new(limiter),
-            on_due: Arc::new(move || -> Announced { Box::pin(flusher.request()) }),
+            gossip_waker: Arc::new(move || -> FlushFuture { Box::pin(flusher.request()) }),
             signals,
         }
     }
@@ -84,8 +84,8 @@ impl Startup {
 
     /// Returns the function that wakes replication.
     #[must_use]
-    pub fn on_due(&self) -> &OnDue {
-        &self.on_due
+    pub fn gossip_waker(&self) -> &GossipWaker {
+        &self.gossip_waker
     }
 
     /// Returns a flag that becomes true once the node has the counts of a peer, or has waited long enough for one.
@@ -102,10 +102,10 @@ impl Startup {
         self,
         config: &mut Config,
         seeds: Option<DynamicSeeds>,
-        sources: Sources,
+        sources: MonitorSources,
     ) -> Result<Node, ClusterError> {
         if config.cluster.advertise.is_none() {
-            config.cluster.advertise = weir_cluster::find_advertise(config).await;
+            config.cluster.advertise = weir_cluster::advertise_address(config).await;
         }
         self.start(config, sources, |replica, limiter, signals| {
             Cluster::start_with_seeds(config, replica, limiter, signals, seeds)
@@ -116,7 +116,7 @@ impl Startup {
     ///
     /// # Errors
     /// Those of [`Cluster::start_isolated`].
-    pub fn isolate(self, config: &Config, sources: Sources) -> Result<Node, ClusterError> {
+    pub fn start_isolated(self, config: &Config, sources: MonitorSources) -> Result<Node, ClusterError> {
         self.start(config, sources, |replica, limiter, signals| {
             Cluster::start_isolated(config, replica, limiter, signals)
         })
@@ -125,7 +125,7 @@ impl Startup {
     fn start(
         self,
         config: &Config,
-        sources: Sources,
+        sources: MonitorSources,
         start_gossip: impl FnOnce(ReplicaId, Arc<Limiter>, Signals) -> Result<ClusterHandle, ClusterError>,
     ) -> Result<Node, ClusterError> {
         let (replica, limiter) = (self.replica, self.limiter);
@@ -141,17 +141,17 @@ impl Startup {
         if let Some(fitting) = config.smaller_table_size(memory_budget(config)) {
             let max_keys = config.limits.max_keys;
             monitor
-                .raised()
+                .problem_set()
                 .set(Problem::TableExceedsMemory { max_keys, fitting }, true);
         }
         let monitor = Arc::new(monitor);
         let mut monitoring = JoinSet::new();
         monitoring.spawn(Arc::clone(&monitor).run());
-        monitoring.spawn(Arc::clone(&monitor).answer_peers());
+        monitoring.spawn(Arc::clone(&monitor).serve_surveys());
         Ok(Node {
             replica,
             limiter,
-            on_due: self.on_due,
+            gossip_waker: self.gossip_waker,
             cluster,
             monitor,
             _monitoring: monitoring,
@@ -174,8 +174,8 @@ impl Node {
 
     /// Returns the function that wakes replication.
     #[must_use]
-    pub fn on_due(&self) -> &OnDue {
-        &self.on_due
+    pub fn gossip_waker(&self) -> &GossipWaker {
+        &self.gossip_waker
     }
 
     /// Returns the handle of the gossip thread.

@@ -71,12 +71,12 @@ pub fn incarnation(replica: &ReplicaId) -> Incarnation {
 /// Describes all `members` except `this`, live ones first.
 #[must_use]
 pub fn views(this: &ReplicaId, members: &[Member], status: &ClusterStatus) -> Vec<NodeView> {
-    let own = members.iter().find(|member| member.replica == *this);
-    let own_digest = own.map(|own| own.attributes.config_digest.as_str());
+    let local = members.iter().find(|member| member.replica == *this);
+    let local_digest = local.map(|local| local.attributes.config_digest.as_str());
     let links: HashMap<_, _> = status.peers.iter().map(|peer| (&peer.replica, peer)).collect();
     let others = members.iter().filter(|member| member.replica != *this);
     let mut views: Vec<_> = others
-        .map(|member| view(member, links.get(&member.replica).copied(), own_digest))
+        .map(|member| node_view(member, links.get(&member.replica).copied(), local_digest))
         .collect();
     views.sort_by_cached_key(|peer| (peer.state != NodeState::Live, peer.incarnation()));
     views
@@ -111,7 +111,7 @@ pub fn current(this: &Incarnation, peers: &[NodeView], departed: &[Incarnation])
     current
 }
 
-fn view(member: &Member, link: Option<&PeerStatus>, own_digest: Option<&str>) -> NodeView {
+fn node_view(member: &Member, link: Option<&PeerStatus>, local_digest: Option<&str>) -> NodeView {
     let attributes = &member.attributes;
     // It is empty until the peer's attributes have arrived.
     let digest = Some(&attributes.config_digest).filter(|digest| !digest.is_empty());
@@ -130,7 +130,7 @@ fn view(member: &Member, link: Option<&PeerStatus>, own_digest: Option<&str>) ->
         last_row_age_ms: silence.map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
         clock_offset_ms: link.and_then(|link| link.clock_offset_ms),
         config_digest: digest.cloned(),
-        config_matches: digest.zip(own_digest).is_none_or(|(digest, own)| digest == own),
+        config_matches: digest.zip(local_digest).is_none_or(|(digest, local)| digest == local),
         version: Some(attributes.version.clone()).filter(|version| !version.is_empty()),
         mode: attributes.mode.map(|announced| announced.set.mode),
     }

@@ -7,7 +7,7 @@ use std::path::Path;
 
 /// Returns the value of the environment variable `name`.
 #[must_use]
-pub fn variable(name: &str) -> Option<OsString> {
+pub fn read_env(name: &str) -> Option<OsString> {
     std::env::var_os(name)
 }
 
@@ -15,7 +15,7 @@ pub fn variable(name: &str) -> Option<OsString> {
 ///
 /// # Errors
 /// The file cannot be opened or read.
-pub fn file(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub fn read_file(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?.take(bytes_max as u64).read_to_end(&mut bytes)?;
     Ok(bytes)

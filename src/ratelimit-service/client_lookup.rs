@@ -9,11 +9,11 @@ use weir_core::decide::{Charge, Limiter};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, RowKey, Rule, UnixMillis};
 
 use crate::client_lookup;
-use crate::validation::Unanswerable;
+use crate::validation::RequestError;
 
 /// The clients of a node, by its configuration and by what it has counted.
 #[derive(Clone, Copy)]
-pub struct Clients<'n> {
+pub struct ClientLookup<'n> {
     /// What it has counted, and whom.
     pub limiter: &'n Limiter,
     /// The configuration in force.
@@ -24,7 +24,7 @@ pub struct Clients<'n> {
 
 /// Why a name stands for no client.
 #[derive(Debug, Error)]
-pub enum NoClient {
+pub enum ClientLookupError {
     /// It stands for several.
     #[error(
         "{count} clients are shown as `{name}`: select one by its `key` from `weir limits top \
@@ -52,14 +52,14 @@ pub enum NoClient {
     },
 }
 
-impl Clients<'_> {
+impl ClientLookup<'_> {
     /// The key that `rule` counts the client `name` under; without a name, all of them.
     ///
     /// # Errors
-    /// [`NoClient`].
-    pub fn key_of(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
-        let shown = name.map_or(Ok(None), |name| self.shown_as(rule, name))?;
-        shown.map_or_else(|| self.hashed(rule, name), Ok)
+    /// [`ClientLookupError`].
+    pub fn resolve_key(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
+        let shown = name.map_or(Ok(None), |name| self.key_by_display_name(rule, name))?;
+        shown.map_or_else(|| self.compute_key(rule, name), Ok)
     }
 
     /// Whether this node knows of hits of `key` in a window of `rule` that runs, or of its tokens, slots or ban.
@@ -78,11 +78,11 @@ impl Clients<'_> {
             return false;
         }
         let rules = self.limiter.rules();
-        let Some((place, _)) = rules.iter().find(|(_, known)| known.name == rule.name) else {
+        let Some((rule_index, _)) = rules.iter().find(|(_, known)| known.name == rule.name) else {
             return false;
         };
         let charge = Charge {
-            rule: place,
+            rule: rule_index,
             key,
             hits: Hits::ONE,
         };
@@ -93,13 +93,13 @@ impl Clients<'_> {
     }
 
     /// As `weir limits top` of this node names it. That may be less than the client has said of itself.
-    fn shown_as(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, NoClient> {
+    fn key_by_display_name(&self, rule: &Rule, name: &str) -> Result<Option<KeyHash>, ClientLookupError> {
         let mut keys = self.limiter.names().keys(name);
         keys.retain(|key| self.has_counted(rule, *key));
         match *keys {
             [] => Ok(None),
             [key] => Ok(Some(key)),
-            _ => Err(NoClient::Ambiguous {
+            _ => Err(ClientLookupError::Ambiguous {
                 name: name.to_owned(),
                 count: keys.len(),
             }),
@@ -107,19 +107,19 @@ impl Clients<'_> {
     }
 
     /// As the rule would count it, if it came now.
-    fn hashed(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, NoClient> {
+    fn compute_key(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, ClientLookupError> {
         let path;
         let identity = match (&rule.count_by, name) {
             (CountBy::Path, Some(name)) => {
                 let read = RequestPath::try_new(name, self.config.routing.escaped_slashes);
-                path = read.map_err(|error| NoClient::NoPath(name.to_owned(), error))?;
+                path = read.map_err(|error| ClientLookupError::NoPath(name.to_owned(), error))?;
                 Identity::Path(path.counted())
             }
             (CountBy::Route, Some(name)) => Identity::Route(name),
             (CountBy::Upstream, Some(name)) => Identity::Upstream(name),
             _ => {
                 let identity = identity(rule, name.map(str::as_bytes), self.config.limits.ip_prefixes);
-                identity.map_err(|_| NoClient::NotNamed {
+                identity.map_err(|_| ClientLookupError::NotNamed {
                     rule: rule.name.clone(),
                     by: rule.count_by.to_string(),
                 })?
@@ -136,7 +136,7 @@ pub(super) fn identity<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,
-) -> Result<Identity<'k>, Unanswerable> {
+) -> Result<Identity<'k>, RequestError> {
     let name = || rule.name.clone();
     let by = rule.count_by.to_string();
     match (&rule.count_by, key) {
@@ -145,19 +145,19 @@ pub(super) fn identity<'k>(
             let address = std::str::from_utf8(key)
                 .ok()
                 .and_then(|text| text.parse::<IpAddr>().ok());
-            let address = address.ok_or_else(|| Unanswerable::NoAddress(name()))?;
+            let address = address.ok_or_else(|| RequestError::KeyNotIp(name()))?;
             Ok(rule.prefixes(prefixes).identity(address))
         }
         (CountBy::Header(_), Some(key)) => Ok(Identity::Header(key)),
         (CountBy::Cookie(_), Some(key)) => Ok(Identity::Cookie(key)),
         (CountBy::Consumer, Some(key)) => match std::str::from_utf8(key) {
             Ok(consumer) => Ok(Identity::Consumer(consumer)),
-            Err(_) => Err(Unanswerable::KeyMissing { rule: name(), by }),
+            Err(_) => Err(RequestError::KeyMissing { rule: name(), by }),
         },
         (CountBy::Ip | CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Consumer | CountBy::Path, None) => {
-            Err(Unanswerable::KeyMissing { rule: name(), by })
+            Err(RequestError::KeyMissing { rule: name(), by })
         }
-        _ => Err(Unanswerable::NotAskable { rule: name(), by }),
+        _ => Err(RequestError::ProxyOnlyRule { rule: name(), by }),
     }
 }
 
@@ -165,7 +165,7 @@ pub(super) fn identity<'k>(
 ///
 /// # Errors
 /// Why it is nobody, in a sentence.
-pub fn identity_of<'k>(
+pub fn parse_identity<'k>(
     rule: &Rule,
     key: Option<&'k [u8]>,
     prefixes: IpPrefixes,

@@ -76,7 +76,7 @@ pub(crate) struct LimitStats {
 }
 
 #[derive(Default)]
-struct Limits {
+struct LimitStatsTable {
     by_key: HashMap<Arc<str>, Arc<LimitStats>>,
     /// The keys of the configured descriptors, whose counters are never evicted.
     configured: HashSet<String>,
@@ -84,9 +84,9 @@ struct Limits {
 }
 
 /// All statistics.
-pub(crate) struct Stats {
+pub(crate) struct EnvoyStats {
     near_limit_ratio: f32,
-    limits: RwLock<Limits>,
+    limits: RwLock<LimitStatsTable>,
     service: [AtomicU64; SERVICE_STATS.len()],
     response_millis: [AtomicU64; RESPONSE_MILLIS_MAX + 1],
     response_micros: AtomicU64,
@@ -94,7 +94,7 @@ pub(crate) struct Stats {
 
 /// The hits of one descriptor, and the count after them.
 #[derive(Clone, Copy)]
-pub(crate) struct Hit {
+pub(crate) struct HitSample {
     pub(crate) hits: u64,
     pub(crate) count: u64,
     pub(crate) limit: u64,
@@ -102,7 +102,7 @@ pub(crate) struct Hit {
     pub(crate) shadow_mode: bool,
 }
 
-impl Stats {
+impl EnvoyStats {
     pub(super) fn new(near_limit_ratio: f32) -> Self {
         Self {
             near_limit_ratio,
@@ -127,12 +127,12 @@ impl Stats {
         limits.configured = keys;
     }
 
-    pub(crate) fn count(&self, stat: ServiceStat) {
+    pub(crate) fn increment(&self, stat: ServiceStat) {
         self.service[stat as usize].fetch_add(1, Relaxed);
     }
 
-    pub(super) fn responded(&self, time: Duration) {
-        self.count(ServiceStat::TotalRequests);
+    pub(super) fn record_response(&self, time: Duration) {
+        self.increment(ServiceStat::TotalRequests);
         let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
         self.response_millis[millis.min(RESPONSE_MILLIS_MAX)].fetch_add(1, Relaxed);
         self.response_micros
@@ -140,7 +140,7 @@ impl Stats {
     }
 
     /// Returns the counters of a limit that matched `entries`. `path` starts with the domain.
-    pub(crate) fn of_limit(
+    pub(crate) fn for_limit(
         &self,
         path: &[&Descriptor],
         entries: &[Entry],
@@ -164,32 +164,32 @@ impl Stats {
                 });
             key(&domain.key, parts)
         });
-        self.by_key(detailed.as_deref(), wall_clock(), || configured_key(path))
+        self.lookup(detailed.as_deref(), wall_clock(), || configured_key(path))
     }
 
     /// Returns the counters of a descriptor whose limit came with the request.
-    pub(crate) fn of_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
+    pub(crate) fn for_override(&self, domain: &str, entries: &[Entry]) -> Arc<LimitStats> {
         let parts = entries
             .iter()
             .map(|(key, value)| (&**key, Some(&**value).filter(|value| !value.is_empty())));
-        self.by_key(Some(&key(domain, parts)), wall_clock(), || {
+        self.lookup(Some(&key(domain, parts)), wall_clock(), || {
             key(domain, entries.iter().map(|(key, _)| (&**key, None)))
         })
     }
 
-    pub(crate) fn of_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
-        self.by_key(Some(&key(domain, std::iter::empty())), wall_clock(), || {
+    pub(crate) fn for_unknown_domain(&self, domain: &str) -> Arc<LimitStats> {
+        self.lookup(Some(&key(domain, std::iter::empty())), wall_clock(), || {
             "other".to_owned()
         })
     }
 
-    fn by_key(
+    fn lookup(
         &self,
-        of_request: Option<&str>,
+        request_key: Option<&str>,
         now: UnixMillis,
         configured: impl FnOnce() -> String,
     ) -> Arc<LimitStats> {
-        let stats = of_request.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
+        let stats = request_key.and_then(|key| self.find_or_add(key, REQUEST_KEYS_MAX, now));
         let stats = stats
             .or_else(|| self.find_or_add(&configured(), KEYS_MAX, now))
             .unwrap_or_default();
@@ -214,8 +214,8 @@ impl Stats {
     }
 
     /// Splits the hits as the original does (`GetResponseDescriptorStatus` in src/limiter/base_limiter.go).
-    pub(crate) fn record(&self, stats: &LimitStats, hit: Hit) {
-        let Hit { hits, limit, .. } = hit;
+    pub(crate) fn record(&self, stats: &LimitStats, hit: HitSample) {
+        let HitSample { hits, limit, .. } = hit;
         // A denial can come from a peer's count that has not been replicated yet.
         let after = if hit.is_over {
             hit.count.max(limit + 1)
@@ -251,15 +251,15 @@ impl Stats {
             .map(|(name, count)| (name.to_owned(), count))
             .collect();
         for (key, stats) in limits {
-            let key = sanitized(&key);
+            let key = sanitize(&key);
             let named = |(name, count)| (format!("ratelimit.service.rate_limit.{key}.{name}"), count);
             counters.extend(above_zero(&LIMIT_STATS, &stats.counts).map(named));
         }
         counters.sort_unstable();
         // Different keys can have the same sanitized name.
-        counters.dedup_by(|next, kept| {
-            let is_same = next.0 == kept.0;
-            kept.1 = kept.1.wrapping_add(if is_same { next.1 } else { 0 });
+        counters.dedup_by(|next, previous| {
+            let is_same = next.0 == previous.0;
+            previous.1 = previous.1.wrapping_add(if is_same { next.1 } else { 0 });
             is_same
         });
         counters
@@ -275,7 +275,7 @@ impl Stats {
     }
 }
 
-impl Limits {
+impl LimitStatsTable {
     fn is_sweep_due(&self, now: UnixMillis) -> bool {
         !(self.swept_at..self.swept_at.plus(SWEEP_INTERVAL)).contains(&now)
     }
@@ -332,7 +332,7 @@ pub(super) fn key<'a>(domain: &str, parts: impl Iterator<Item = (&'a str, Option
 }
 
 /// Replaces statsd's separators, and the dots in IPv4 addresses (`SanitizeStatName` in src/utils/utilities.go).
-fn sanitized(key: &str) -> String {
+fn sanitize(key: &str) -> String {
     let mut text = key.replace(|c: char| matches!(c, ':' | '|') || c.is_control(), "_");
     let mut start = 0;
     while start < text.len() {
@@ -363,9 +363,9 @@ mod tests {
 
     #[test]
     fn after_a_year_of_new_values_and_descriptors_new_keys_are_counted_and_no_current_one_was_reset() {
-        let stats = Stats::new(0.8);
+        let stats = EnvoyStats::new(0.8);
         let hit = |value: Option<&str>, configured: &str, now| {
-            let found = stats.by_key(value, now, || configured.to_owned());
+            let found = stats.lookup(value, now, || configured.to_owned());
             found.counts[LimitStat::TotalHits as usize].fetch_add(1, Relaxed) + 1
         };
         let day_of = |day: u64| UnixMillis(day * 86_400_000);

@@ -28,10 +28,10 @@ pub mod standalone;
 mod tests;
 mod validation;
 
-pub use self::api::check::{CheckRequest, Malformed};
-pub use self::api::router::IsReady;
-pub use self::client_lookup::{Clients, NoClient, identity_of};
-pub use self::metrics::{Api, Outcome, RatelimitMetrics, RatelimitSnapshot};
+pub use self::api::check::{CheckRequest, CheckParseError};
+pub use self::api::router::ReadinessCheck;
+pub use self::client_lookup::{ClientLookup, ClientLookupError, parse_identity};
+pub use self::metrics::{Api, CallOutcome, RatelimitMetrics, RatelimitSnapshot};
 pub use self::protocol::call::LEASE_WAIT_MAX;
 pub use self::protocol::messages;
 pub use self::service::RatelimitService;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use weir_core::UnixMillis;
 use weir_core::decide::Rules;
 use weir_node::DecisionCounts;
-use weir_node::admission::{ConfirmationWaits, LATENCY_BUCKETS, WaitEnd, WaitLog};
+use weir_node::admission::{LeaseWaits, LATENCY_BUCKETS, WaitOutcome, WaitLog};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, counter, histogram};
 use weir_telemetry::problem::{Problem, Problems};
@@ -38,7 +38,7 @@ impl Api {
 
 /// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CallOutcome {
     /// It may pass, and was counted.
     Admitted,
     /// No limit applies.
@@ -51,7 +51,7 @@ pub enum Outcome {
     Unauthorized,
 }
 
-impl Outcome {
+impl CallOutcome {
     /// Every outcome, in the order of [`RatelimitSnapshot::requests`].
     pub const ALL: [Self; 5] = [
         Self::Admitted,
@@ -77,31 +77,31 @@ impl Outcome {
 /// Counters of the service. Readers call [`RatelimitMetrics::snapshot`].
 #[derive(Debug, Default)]
 pub struct RatelimitMetrics {
-    requests: [[AtomicU64; Outcome::ALL.len()]; Api::ALL.len()],
+    requests: [[AtomicU64; CallOutcome::ALL.len()]; Api::ALL.len()],
     shadow_denied: AtomicU64,
     connections: AtomicU64,
     decisions: Arc<DecisionCounts>,
     serves_envoy: AtomicBool,
-    incomplete: Occurrences,
-    without_key: Occurrences,
+    incomplete: ProblemCounter,
+    without_key: ProblemCounter,
     problems: Arc<Problems>,
 }
 
 /// Counts the checks that have a problem.
 #[derive(Debug, Default)]
-struct Occurrences {
+struct ProblemCounter {
     total: AtomicU64,
     /// The Unix time in seconds at which the problem was last raised.
     raised_at: AtomicU64,
 }
 
-impl Occurrences {
+impl ProblemCounter {
     /// Raises `problem` once a second at most, because that takes a lock.
     fn add(&self, problems: &Problems, problem: impl FnOnce() -> Problem) {
         self.total.fetch_add(1, Relaxed);
         let now = wall_clock().0 / 1000;
         if self.raised_at.swap(now, Relaxed) != now {
-            problems.notice(problem());
+            problems.raise_event(problem());
         }
     }
 }
@@ -109,8 +109,8 @@ impl Occurrences {
 /// One reading of [`RatelimitMetrics`]. Counts are totals since the start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RatelimitSnapshot {
-    /// Calls, in the orders of [`Api::ALL`] and [`Outcome::ALL`].
-    pub requests: [[u64; Outcome::ALL.len()]; Api::ALL.len()],
+    /// Calls, in the orders of [`Api::ALL`] and [`CallOutcome::ALL`].
+    pub requests: [[u64; CallOutcome::ALL.len()]; Api::ALL.len()],
     /// Descriptors in shadow mode that were over their limit.
     pub shadow_denied: u64,
     /// Connections open now.
@@ -123,8 +123,8 @@ pub struct RatelimitSnapshot {
     pub waits_started: u64,
     /// Calls that found too many waiting.
     pub turned_away: u64,
-    /// Waits that ended, in the order of [`WaitEnd::ALL`].
-    pub waits: [u64; WaitEnd::ALL.len()],
+    /// Waits that ended, in the order of [`WaitOutcome::ALL`].
+    pub waits: [u64; WaitOutcome::ALL.len()],
     /// Waits by how long they were, in the order of [`LATENCY_BUCKETS`], and at last what is slower.
     pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
     /// The time of all waits.
@@ -203,7 +203,7 @@ impl RatelimitMetrics {
             requests: self.requests.each_ref().map(|counts| counts.each_ref().map(read)),
             shadow_denied: read(&self.shadow_denied),
             connections: read(&self.connections),
-            denied_short: totals.denied_short,
+            denied_short: totals.denied_no_tokens,
             denied_without_share: totals.denied_without_share,
             waits_started: waits.started(),
             turned_away: waits.rejected(),
@@ -213,7 +213,7 @@ impl RatelimitMetrics {
         }
     }
 
-    pub(super) fn asked(&self, api: Api, outcome: Outcome) {
+    pub(super) fn record_call(&self, api: Api, outcome: CallOutcome) {
         self.requests[api as usize][outcome as usize].fetch_add(1, Relaxed);
     }
 
@@ -254,11 +254,11 @@ impl WaitLog for RatelimitMetrics {
         self.decisions.waits().turned_away();
     }
 
-    fn ended(&self, end: WaitEnd, time: Duration) {
+    fn ended(&self, end: WaitOutcome, time: Duration) {
         self.decisions.waits().ended(end, time);
     }
 
-    fn confirmations(&self) -> &ConfirmationWaits {
+    fn confirmations(&self) -> &LeaseWaits {
         self.decisions.waits().leases()
     }
 }

@@ -8,10 +8,10 @@ use std::thread::JoinHandle;
 use tokio::sync::watch;
 use weir_config::Config;
 use weir_core::decide::Limiter;
-use weir_node::admission::OnDue;
+use weir_node::admission::GossipWaker;
 
-use crate::api::router::{IsReady, Router};
-use crate::decision::state::Judge;
+use crate::api::router::{ReadinessCheck, Router};
+use crate::decision::state::Evaluator;
 use crate::metrics::RatelimitMetrics;
 use crate::server;
 use crate::server::listener::{Server, Socket};
@@ -19,7 +19,7 @@ use crate::server::listener::{Server, Socket};
 /// The running service. Dropping it without [`RatelimitService::stop`] leaves its threads to end by themselves.
 pub struct RatelimitService {
     pub(crate) address: SocketAddr,
-    pub(crate) judge: Arc<Judge>,
+    pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
@@ -32,27 +32,27 @@ impl RatelimitService {
     pub fn start(
         config: &Config,
         limiter: Arc<Limiter>,
-        on_due: OnDue,
-        is_ready: IsReady,
+        on_due: GossipWaker,
+        is_ready: ReadinessCheck,
     ) -> io::Result<Option<Self>> {
         let Some(address) = config.ratelimit.listen else {
             return Ok(None);
         };
         let threads = config.proxy.workers.max(1);
         let (address, sockets) = weir_io::sockets::bind(address, threads)?;
-        let judge = Arc::new(Judge::new(limiter, on_due, config, None));
+        let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, None));
         let token = config.ratelimit.token.as_deref();
-        let router = Arc::new(Router::new(Arc::clone(&judge), token, address, is_ready));
+        let router = Arc::new(Router::new(Arc::clone(&evaluator), token, address, is_ready));
         let mut server = Server::new(
             &router,
-            |router, request| async move { router.answer(request).await },
+            |router, request| async move { router.handle(request).await },
         );
-        server.metrics = Some(Arc::clone(&judge.metrics));
+        server.metrics = Some(Arc::clone(&evaluator.metrics));
         let (stop, stopped) = watch::channel(false);
         let threads = server.spawn("ratelimit", sockets.into_iter().map(Socket::Tcp), &stopped)?;
         Ok(Some(Self {
             address,
-            judge,
+            evaluator,
             stop,
             threads,
         }))
@@ -67,18 +67,18 @@ impl RatelimitService {
     /// What it counts about itself.
     #[must_use]
     pub fn metrics(&self) -> Arc<RatelimitMetrics> {
-        Arc::clone(&self.judge.metrics)
+        Arc::clone(&self.evaluator.metrics)
     }
 
     /// Puts `config` in force for the requests that begin from now on. The limiter has its rules already.
     pub fn reload(&self, config: &Config) {
-        self.follower()(config);
+        self.reloader()(config);
     }
 
     /// What does the same on another thread.
-    pub fn follower(&self) -> impl Fn(&Config) + Send + 'static {
-        let judge = Arc::clone(&self.judge);
-        move |config| judge.follow(config)
+    pub fn reloader(&self) -> impl Fn(&Config) + Send + 'static {
+        let evaluator = Arc::clone(&self.evaluator);
+        move |config| evaluator.reload(config)
     }
 
     /// Stops accepting, lets requests in flight finish, for two seconds at most, and ends the threads.
@@ -86,7 +86,7 @@ impl RatelimitService {
         self.stop.send_replace(true);
         let threads = self.threads;
         let join = move || threads.into_iter().for_each(|thread| drop(thread.join()));
-        if tokio::time::timeout(2 * server::listener::CUT_OFF, tokio::task::spawn_blocking(join))
+        if tokio::time::timeout(2 * server::listener::DRAIN_TIMEOUT, tokio::task::spawn_blocking(join))
             .await
             .is_err()
         {

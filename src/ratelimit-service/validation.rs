@@ -13,7 +13,7 @@ pub(super) const NAME_BYTES_MAX: usize = 256;
 
 /// What is asked about: one descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct AskedDescriptor {
+pub(super) struct CheckDescriptor {
     /// Keys and values.
     pub entries: Vec<(String, String)>,
     /// How much it costs; 0 only looks.
@@ -22,7 +22,7 @@ pub(super) struct AskedDescriptor {
 
 /// Why a question cannot be answered, and what to do. Nothing was counted.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub(super) enum Unanswerable {
+pub(super) enum RequestError {
     #[error("missing domain")]
     NoDomain,
     #[error("missing descriptors")]
@@ -30,66 +30,66 @@ pub(super) enum Unanswerable {
     #[error("too many descriptors: got {0}, the maximum is {DESCRIPTORS_MAX}")]
     TooManyDescriptors(usize),
     #[error("a descriptor must have 1 to {ENTRIES_MAX} entries, got {0}")]
-    Entries(usize),
+    EntryCount(usize),
     #[error("descriptor entry has an empty key")]
-    NoKey,
+    EmptyKey,
     #[error("too many hits: got {0}, the maximum per request is {max}", max = Hits::MAX)]
-    Hits(u64),
+    TooManyHits(u64),
     #[error("no rate limit configuration loaded")]
     NoConfiguration,
     #[error("rule `{0}` not found")]
-    NoRule(String),
+    UnknownRule(String),
     #[error("rule `{rule}` counts by {by}: specify the key to count")]
     KeyMissing { rule: String, by: String },
     #[error("rule `{0}` counts by ip, but the key is not a valid IP address")]
-    NoAddress(String),
+    KeyNotIp(String),
     #[error("`limit` requires a `name` of 1 to {NAME_BYTES_MAX} bytes and one UTF-8 `key`")]
-    NameOrKey,
+    InvalidNameOrKey,
     #[error(
         "invalid `limit`: use HITS/PERIOD, such as `100/minute`, with 1 to 4294967294 hits and one of the periods {0}"
     )]
-    Limit(String),
+    InvalidLimit(String),
     #[error("{NAMES_MAX} other limit names are in use: use a fixed `name`, and put the client in `key`")]
     TooManyNames,
     #[error("`ip` is not a valid IP address")]
     InvalidIp,
     #[error("rule `{0}` counts by path, but the key is not a valid path")]
-    NoPath(String),
+    KeyNotPath(String),
     #[error(
         "rule `{rule}` counts by {by}, which is only available for proxied requests: use a domain \
          with descriptors"
     )]
-    NotAskable { rule: String, by: String },
+    ProxyOnlyRule { rule: String, by: String },
 }
 
-impl From<Unanswerable> for tonic::Status {
-    fn from(error: Unanswerable) -> Self {
+impl From<RequestError> for tonic::Status {
+    fn from(error: RequestError) -> Self {
         match error {
-            Unanswerable::NoConfiguration => Self::unavailable(error.to_string()),
+            RequestError::NoConfiguration => Self::unavailable(error.to_string()),
             _ => Self::invalid_argument(error.to_string()),
         }
     }
 }
 
 /// Checks the domain and the number of descriptors.
-pub(super) fn check_call(domain: &str, descriptors: usize) -> Result<(), Unanswerable> {
+pub(super) fn validate_call(domain: &str, descriptors: usize) -> Result<(), RequestError> {
     match descriptors {
-        _ if domain.is_empty() => Err(Unanswerable::NoDomain),
-        0 => Err(Unanswerable::NoDescriptors),
+        _ if domain.is_empty() => Err(RequestError::NoDomain),
+        0 => Err(RequestError::NoDescriptors),
         1..=DESCRIPTORS_MAX => Ok(()),
-        more => Err(Unanswerable::TooManyDescriptors(more)),
+        more => Err(RequestError::TooManyDescriptors(more)),
     }
 }
 
 /// Whether a question about descriptors is one: within bounds, and with all that it needs.
-pub(super) fn check_form(domain: &str, asked: &[AskedDescriptor]) -> Result<(), Unanswerable> {
-    check_call(domain, asked.len())?;
-    for AskedDescriptor { entries, .. } in asked {
+pub(super) fn validate_descriptors(domain: &str, descriptors: &[CheckDescriptor]) -> Result<(), RequestError> {
+    validate_call(domain, descriptors.len())?;
+    for CheckDescriptor { entries, .. } in descriptors {
         if !(1..=ENTRIES_MAX).contains(&entries.len()) {
-            return Err(Unanswerable::Entries(entries.len()));
+            return Err(RequestError::EntryCount(entries.len()));
         }
         if entries.iter().any(|(key, _)| key.is_empty()) {
-            return Err(Unanswerable::NoKey);
+            return Err(RequestError::EmptyKey);
         }
     }
     Ok(())

@@ -18,18 +18,18 @@ pub mod text;
 mod time;
 
 pub use cluster::{
-    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, IdError, LinkHealth,
-    LinkState, NodeId, Overflow, ReplicaId, Significance, SyncMode, WAIT_MAX, WINDOW_MILLIS_MAX,
-    WithoutShare, token_wait,
+    FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Generation, NodeIdError, LinkHealth,
+    LinkState, NodeId, OverflowPolicy, ReplicaId, SendThresholds, SyncMode, WAIT_MAX, WINDOW_MILLIS_MAX,
+    NoSharePolicy, token_wait,
 };
 pub use key::{
-    Companion, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey, RuleId,
+    CompanionKind, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, NAME_BYTES_MAX, RowKey, RuleId,
     table_salt, without_parameter,
 };
 pub use rule::{
-    Algorithm, Combination, CountBy, DeniedAnswer, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
-    Limit, LimitKind, Missing, Money, Price, RequestHits, Rule, RuleError, RuleIds, RuleOptions, RuleScope,
-    RuleSet, RuleTraits, Statuses, TokenCost, Tokens, TraitsByRule, Who, WindowLimit, Windows,
-    counts_service, family_name, is_model_match,
+    Algorithm, CompositeKey, CountBy, DenialResponse, FailPolicy, HeaderSettings, HeaderStyle, Hits, KeyPart,
+    Limit, LimitKind, MissingPolicy, Money, Price, RequestHits, Rule, RuleError, RuleIds, RuleOptions, RuleScope,
+    RuleSet, RuleProperties, StatusRange, TokenCost, LlmTokens, PropertiesByRule, Selector, WindowLimit, Windows,
+    has_service_key, family_name, is_model_match,
 };
 pub use time::{Now, Period, UnixMillis, Window};

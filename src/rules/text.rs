@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 /// Whether `c` stays text wherever it is written: no control character (C0, DEL, C1), no separator of lines or paragraphs, and
 /// nothing that changes the direction of what follows (UAX #9, "explicit directional formatting").
 #[must_use]
-pub const fn is_plain(c: char) -> bool {
+pub const fn is_safe_char(c: char) -> bool {
     !matches!(
         c,
         '\0'..='\u{1f}'
@@ -23,36 +23,36 @@ pub const fn is_plain(c: char) -> bool {
 
 /// `text` with all else escaped as Rust does: `\n`, `\u{1b}`.
 #[must_use]
-pub fn plain(text: &str) -> Cow<'_, str> {
-    escaped(text, is_plain, |c, to| to.extend(c.escape_default()))
+pub fn sanitize(text: &str) -> Cow<'_, str> {
+    escaped(text, is_safe_char, |c, to| to.extend(c.escape_default()))
 }
 
 /// The same of a text that has lines, and columns.
 #[must_use]
-pub fn plain_lines(text: &str) -> Cow<'_, str> {
-    let stays = |c| is_plain(c) || matches!(c, '\n' | '\t');
-    escaped(text, stays, |c, to| to.extend(c.escape_default()))
+pub fn sanitize_lines(text: &str) -> Cow<'_, str> {
+    let is_safe = |c| is_safe_char(c) || matches!(c, '\n' | '\t');
+    escaped(text, is_safe, |c, to| to.extend(c.escape_default()))
 }
 
 /// The JSON document `json` with all else escaped as JSON does, so that it still says the same. The space between its values
 /// stays.
 #[must_use]
-pub fn plain_json(json: &str) -> Cow<'_, str> {
-    let stays = |c| is_plain(c) || matches!(c, '\n' | '\t' | '\r');
-    escaped(json, stays, |c, to| {
+pub fn sanitize_json(json: &str) -> Cow<'_, str> {
+    let is_safe = |c| is_safe_char(c) || matches!(c, '\n' | '\t' | '\r');
+    escaped(json, is_safe, |c, to| {
         // All of them are in the basic plane.
         let _ = write!(to, "\\u{:04x}", u32::from(c));
     })
 }
 
-fn escaped(text: &str, stays: impl Fn(char) -> bool, escape: impl Fn(char, &mut String)) -> Cow<'_, str> {
+fn escaped(text: &str, is_safe: impl Fn(char) -> bool, escape: impl Fn(char, &mut String)) -> Cow<'_, str> {
     // Nearly every text is plain ASCII, which is told many bytes at a time.
-    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) || text.chars().all(&stays) {
+    if text.bytes().all(|byte| matches!(byte, b' '..=b'~')) || text.chars().all(&is_safe) {
         return Cow::Borrowed(text);
     }
     let mut escaped = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        if stays(c) {
+        if is_safe(c) {
             escaped.push(c);
         } else {
             escape(c, &mut escaped);
@@ -81,11 +81,11 @@ mod tests {
     proptest! {
         #[test]
         fn whatever_is_written_stays_text(text in texts()) {
-            prop_assert!(plain(&text).chars().all(is_plain));
-            prop_assert_eq!(plain_lines(&text).lines().count(), text.lines().count());
+            prop_assert!(sanitize(&text).chars().all(is_safe_char));
+            prop_assert_eq!(sanitize_lines(&text).lines().count(), text.lines().count());
             let json = serde_json::to_string(&text).unwrap();
-            let shown = plain_json(&json);
-            prop_assert!(shown.chars().all(is_plain));
+            let shown = sanitize_json(&json);
+            prop_assert!(shown.chars().all(is_safe_char));
             prop_assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
         }
     }
@@ -93,12 +93,12 @@ mod tests {
     #[test]
     fn what_is_plain_is_not_copied_and_the_rest_reads_as_rust_has_it() {
         for text in ["", "añ 漢 😀 \"\\", "192.0.2.1"] {
-            assert!(matches!(plain(text), Cow::Borrowed(same) if same == text));
+            assert!(matches!(sanitize(text), Cow::Borrowed(same) if same == text));
         }
-        assert_eq!(plain("a\n\u{9b}2J\u{202e}b"), "a\\n\\u{9b}2J\\u{202e}b");
-        assert_eq!(plain_lines("a\tb\n\u{1b}"), "a\tb\n\\u{1b}");
+        assert_eq!(sanitize("a\n\u{9b}2J\u{202e}b"), "a\\n\\u{9b}2J\\u{202e}b");
+        assert_eq!(sanitize_lines("a\tb\n\u{1b}"), "a\tb\n\\u{1b}");
         assert_eq!(
-            plain_json("{\"a\": \"\u{7f}\u{2028}\"}\n"),
+            sanitize_json("{\"a\": \"\u{7f}\u{2028}\"}\n"),
             "{\"a\": \"\\u007f\\u2028\"}\n"
         );
     }

@@ -17,7 +17,7 @@ pub enum ExactLimiter {
         /// Tokens per period.
         rate: u128,
         /// The time to refill one token.
-        token: u128,
+        token_time: u128,
         /// The size of the bucket, in tokens.
         burst: u128,
         /// When the bucket will be full.
@@ -40,7 +40,7 @@ impl ExactLimiter {
         match limit.kind() {
             LimitKind::Bucket { burst } => Some(Self::Bucket {
                 rate: limit.limit.hits().into(),
-                token: limit.period.nominal().as_nanos(),
+                token_time: limit.period.nominal().as_nanos(),
                 burst: burst.into(),
                 full_at: 0,
             }),
@@ -58,13 +58,13 @@ impl ExactLimiter {
         match self {
             Self::Bucket {
                 rate,
-                token,
+                token_time,
                 burst,
                 full_at,
             } => {
                 let now = at.as_nanos() * *rate;
-                let next = now.max(*full_at) + *token;
-                let fits = next - now <= *burst * *token;
+                let next = now.max(*full_at) + *token_time;
+                let fits = next - now <= *burst * *token_time;
                 if fits {
                     *full_at = next;
                 }

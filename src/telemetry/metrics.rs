@@ -24,7 +24,7 @@ pub const LATENCY_BUCKETS: [Duration; 14] = [
 ];
 
 /// Returns the index of the histogram bucket for `time`.
-pub fn bucket_of(time: Duration) -> usize {
+pub fn bucket_index(time: Duration) -> usize {
     let bucket = LATENCY_BUCKETS.iter().position(|bound| time <= *bound);
     bucket.unwrap_or(LATENCY_BUCKETS.len())
 }
@@ -45,7 +45,7 @@ pub struct Metric<S> {
     /// What it says to an operator.
     pub help: &'static str,
     is_there: fn(&S) -> bool,
-    read: Read<S>,
+    read: ReadSamples<S>,
 }
 
 /// What the numbers of a metric mean in time.
@@ -60,12 +60,12 @@ pub enum MetricKind {
 }
 
 /// Says how something is now.
-pub const fn gauge<S>(name: &'static str, labels: Labels, help: &'static str, read: Read<S>) -> Metric<S> {
+pub const fn gauge<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
     Metric::new(MetricKind::Gauge, name, labels, help, read)
 }
 
 /// Counts since the start.
-pub const fn counter<S>(name: &'static str, labels: Labels, help: &'static str, read: Read<S>) -> Metric<S> {
+pub const fn counter<S>(name: &'static str, labels: Labels, help: &'static str, read: ReadSamples<S>) -> Metric<S> {
     Metric::new(MetricKind::Counter, name, labels, help, read)
 }
 
@@ -74,7 +74,7 @@ pub const fn histogram<S>(
     name: &'static str,
     labels: Labels,
     help: &'static str,
-    read: Read<S>,
+    read: ReadSamples<S>,
 ) -> Metric<S> {
     Metric::new(MetricKind::Histogram, name, labels, help, read)
 }
@@ -83,7 +83,7 @@ pub const fn histogram<S>(
 pub type Labels = &'static [&'static str];
 
 /// Hands over the samples of an `S`.
-pub type Read<S> = fn(&S, &mut Samples<'_>);
+pub type ReadSamples<S> = fn(&S, &mut Samples<'_>);
 
 impl<S> Metric<S> {
     const fn new(
@@ -91,7 +91,7 @@ impl<S> Metric<S> {
         name: &'static str,
         labels: Labels,
         help: &'static str,
-        read: Read<S>,
+        read: ReadSamples<S>,
     ) -> Self {
         Self {
             name,
@@ -118,7 +118,7 @@ impl<S> Metric<S> {
     /// Hands each sample of `source` to `write`, with its labels.
     pub fn read(&self, source: &S, mut write: impl FnMut(&[(&str, &str)], SampleValue<'_>)) {
         let mut samples = Samples {
-            names: self.labels,
+            label_names: self.labels,
             write: &mut write,
         };
         (self.read)(source, &mut samples);
@@ -126,12 +126,12 @@ impl<S> Metric<S> {
 }
 
 /// Takes one sample: its labels and its value.
-type Write<'a> = dyn FnMut(&[(&str, &str)], SampleValue<'_>) + 'a;
+type WriteSample<'a> = dyn FnMut(&[(&str, &str)], SampleValue<'_>) + 'a;
 
 /// Takes the samples of one metric.
 pub struct Samples<'a> {
-    names: Labels,
-    write: &'a mut Write<'a>,
+    label_names: Labels,
+    write: &'a mut WriteSample<'a>,
 }
 
 impl Samples<'_> {
@@ -141,13 +141,13 @@ impl Samples<'_> {
     }
 
     /// The one with these `labels`, in the order in which the metric names them. It lacks those that are `None`.
-    pub fn of<'l, 'v, const N: usize>(
+    pub fn labeled<'l, 'v, const N: usize>(
         &mut self,
         labels: [impl Into<Option<&'l str>>; N],
         value: impl Into<SampleValue<'v>>,
     ) {
-        debug_assert_eq!(N, self.names.len(), "a value for each label");
-        let labels = self.names.iter().zip(labels.map(Into::into));
+        debug_assert_eq!(N, self.label_names.len(), "a value for each label");
+        let labels = self.label_names.iter().zip(labels.map(Into::into));
         let labels: Vec<_> = labels.filter_map(|(name, label)| Some((*name, label?))).collect();
         (self.write)(&labels, value.into());
     }
@@ -155,7 +155,7 @@ impl Samples<'_> {
     /// One for each of `counts`, of a metric with one label.
     pub fn each<L: AsRef<str>>(&mut self, counts: &[(L, u64)]) {
         for (label, count) in counts {
-            self.of([label.as_ref()], *count);
+            self.labeled([label.as_ref()], *count);
         }
     }
 }
@@ -168,7 +168,7 @@ pub enum SampleValue<'a> {
     /// A ratio, or seconds.
     Real(f64),
     /// How many were how long.
-    Durations(&'a HistogramReading),
+    Durations(&'a HistogramSnapshot),
 }
 
 impl From<u64> for SampleValue<'_> {
@@ -178,8 +178,8 @@ impl From<u64> for SampleValue<'_> {
 }
 
 impl From<bool> for SampleValue<'_> {
-    fn from(is_so: bool) -> Self {
-        Self::Whole(is_so.into())
+    fn from(flag: bool) -> Self {
+        Self::Whole(flag.into())
     }
 }
 
@@ -189,22 +189,22 @@ impl From<f64> for SampleValue<'_> {
     }
 }
 
-impl<'a> From<&'a HistogramReading> for SampleValue<'a> {
-    fn from(durations: &'a HistogramReading) -> Self {
+impl<'a> From<&'a HistogramSnapshot> for SampleValue<'a> {
+    fn from(durations: &'a HistogramSnapshot) -> Self {
         Self::Durations(durations)
     }
 }
 
 /// One reading of a histogram of durations.
 #[derive(Clone, Debug, Default)]
-pub struct HistogramReading {
+pub struct HistogramSnapshot {
     /// Upper bound in seconds (inclusive) and count of each bucket, not cumulative; the last is infinite.
     pub buckets: Vec<(f64, u64)>,
     /// Sum of all durations in seconds.
     pub sum_seconds: f64,
 }
 
-impl HistogramReading {
+impl HistogramSnapshot {
     /// Of `counts` by [`LATENCY_BUCKETS`], and at last what took longer.
     #[must_use]
     pub fn new(counts: [u64; LATENCY_BUCKETS.len() + 1], sum_micros: u64) -> Self {
@@ -220,33 +220,33 @@ impl HistogramReading {
 mod tests {
     use super::*;
 
-    struct Gate {
+    struct Door {
         opened: u64,
-        by_whom: Vec<(&'static str, u64)>,
+        by_user: Vec<(&'static str, u64)>,
         bell: Option<u64>,
     }
 
-    const GATE: &[Metric<Gate>] = &[
+    const DOOR_METRICS: &[Metric<Door>] = &[
         counter("opened", &[], "Times that it was opened", |it, to| {
             to.one(it.opened);
         }),
-        counter("opened_by", &["who"], "By whom", |it, to| to.each(&it.by_whom)),
-        gauge("bell", &["side", "button"], "How it rings", |it: &Gate, to| {
-            to.of([Some("front"), None], it.bell.unwrap_or_default());
+        counter("opened_by", &["who"], "By whom", |it, to| to.each(&it.by_user)),
+        gauge("bell", &["side", "button"], "How it rings", |it: &Door, to| {
+            to.labeled([Some("front"), None], it.bell.unwrap_or_default());
         })
         .only_where(|it| it.bell.is_some()),
     ];
 
     #[test]
-    fn an_entry_gives_the_samples_of_what_it_is_about() {
-        let gate = Gate {
+    fn a_metric_reads_its_samples_from_its_source() {
+        let door = Door {
             opened: 3,
-            by_whom: vec![("a", 1), ("b", 2)],
+            by_user: vec![("a", 1), ("b", 2)],
             bell: Some(7),
         };
         let mut seen = Vec::new();
-        for metric in GATE {
-            metric.read(&gate, |labels, value| {
+        for metric in DOOR_METRICS {
+            metric.read(&door, |labels, value| {
                 seen.push(format!("{} {labels:?} {value:?}", metric.name));
             });
         }
@@ -259,9 +259,9 @@ mod tests {
                 "bell [(\"side\", \"front\")] Whole(7)",
             ]
         );
-        let silent = Gate { bell: None, ..gate };
+        let silent = Door { bell: None, ..door };
         assert_eq!(
-            GATE.iter().map(|it| it.is_there(&silent)).collect::<Vec<_>>(),
+            DOOR_METRICS.iter().map(|it| it.is_there(&silent)).collect::<Vec<_>>(),
             [true, true, false]
         );
     }

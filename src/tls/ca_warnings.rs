@@ -3,18 +3,18 @@
 use rustls::pki_types::{CertificateDer, UnixTime};
 
 use crate::constraints::{KEY_CERT_SIGN, Purpose, check_issuer, check_leaf};
-use crate::x509_fields::Fields;
+use crate::x509_fields::CertFields;
 
 /// Describes each certificate that cannot issue at `now`, unless it is evidently meant to be pinned or has been replaced.
 #[must_use]
 pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Vec<String> {
-    let all: Vec<_> = certificates.iter().map(|der| Fields::read(der)).collect();
+    let all: Vec<_> = certificates.iter().map(|der| CertFields::parse(der)).collect();
     let issuers = all
         .iter()
         .flatten()
         .filter(|ca| check_issuer(ca, purpose, now).is_ok());
     let issuers: Vec<_> = issuers.map(|ca| &ca.subject).collect();
-    let describe = |(index, listed): (usize, &Option<Fields>)| {
+    let describe = |(index, listed): (usize, &Option<CertFields>)| {
         let Some(listed) = listed else {
             return Some(format!("certificate {} is malformed and is ignored", index + 1));
         };
@@ -24,7 +24,7 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
             return None;
         }
         let is_pinned = listed.is_self_issued() && check_leaf(listed, purpose, now).is_ok();
-        let name = listed.name();
+        let name = listed.display_name();
         match (is_pinned, is_end_entity(listed)) {
             (true, true) => None,
             (true, false) => Some(format!("`{name}` verifies only itself: {reason}")),
@@ -44,11 +44,11 @@ pub fn unusable_issuers(certificates: &[CertificateDer<'_>], purpose: Purpose, n
 pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) -> Option<[String; 2]> {
     let all: Vec<_> = certificates
         .iter()
-        .filter_map(|der| Some((der, Fields::read(der)?)))
+        .filter_map(|der| Some((der, CertFields::parse(der)?)))
         .collect();
-    let is_issuer = |listed: &Fields| check_issuer(listed, Purpose::Client, now).is_ok();
+    let is_issuer = |listed: &CertFields| check_issuer(listed, Purpose::Client, now).is_ok();
     let is_pinned =
-        |listed: &Fields| listed.is_self_issued() && check_leaf(listed, Purpose::Client, now).is_ok();
+        |listed: &CertFields| listed.is_self_issued() && check_leaf(listed, Purpose::Client, now).is_ok();
     let issuers: Vec<_> = all.iter().filter(|(_, listed)| is_issuer(listed)).collect();
     // An intermediate CA adds no name to those of its listed issuer.
     let independent = all.iter().filter(|(_, listed)| {
@@ -63,12 +63,12 @@ pub fn overlapping_issuer(certificates: &[CertificateDer<'_>], now: UnixTime) ->
         Some(anchor.subject_public_key_info.to_vec())
     };
     let (_, other) = independent.iter().find(|(other, _)| key(other) != key(der))?;
-    Some([issuer.name(), other.name()])
+    Some([issuer.display_name(), other.display_name()])
 }
 
 /// Whether nothing suggests that the certificate was meant to issue others.
-fn is_end_entity(certificate: &Fields) -> bool {
+fn is_end_entity(certificate: &CertFields) -> bool {
     let extensions = &certificate.extensions;
-    let is_ca = extensions.is_ca.unwrap_or(extensions.name_forms.is_none());
+    let is_ca = extensions.is_ca.unwrap_or(extensions.san_types.is_none());
     !is_ca && extensions.key_usage.is_none_or(|bits| bits & KEY_CERT_SIGN == 0)
 }

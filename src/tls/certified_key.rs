@@ -35,7 +35,7 @@ pub fn certified_key(
     private: PrivateKeyDer<'static>,
 ) -> Result<Arc<CertifiedKey>, Error> {
     let certificate = public_key::parse(chain.first().ok_or(Error::NoCertificatesPresented)?)?;
-    if let Some(kind) = public_key::unsupported(&certificate, RSA_SIGNING_BITS_MAX) {
+    if let Some(kind) = public_key::unsupported_type(&certificate, RSA_SIGNING_BITS_MAX) {
         return Err(rejection(format!(
             "{kind} keys are not supported; use {SUPPORTED_KEYS}"
         )));

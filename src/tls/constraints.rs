@@ -7,7 +7,7 @@ use x509_cert::der::DateTime;
 use x509_cert::der::asn1::ObjectIdentifier as Oid;
 
 use crate::errors::rejection;
-use crate::x509_fields::{DIRECTORY, DNS, EMAIL, Fields, Subtree};
+use crate::x509_fields::{DIRECTORY, DNS, EMAIL, CertFields, Subtree};
 
 const COMMON_NAME: Oid = Oid::new_unwrap("2.5.4.3");
 const EMAIL_ADDRESS: Oid = Oid::new_unwrap("1.2.840.113549.1.9.1");
@@ -42,8 +42,8 @@ pub enum Purpose {
 
 /// Checks a chain whose signatures are valid. `issuers` ends with the trust anchor, and is empty for a pinned certificate.
 pub(crate) fn check_chain(
-    leaf: &Fields,
-    issuers: &[&Fields],
+    leaf: &CertFields,
+    issuers: &[&CertFields],
     purpose: Purpose,
     now: UnixTime,
 ) -> Result<(), Error> {
@@ -71,7 +71,7 @@ pub(crate) fn check_chain(
                 .ok_or_else(|| "a subject violates its name constraints".to_owned())
         });
         checked.map_err(|reason| {
-            let name = issuer.name();
+            let name = issuer.display_name();
             rejection(format!("`{name}` cannot issue the peer's certificate: {reason}"))
         })?;
     }
@@ -79,7 +79,7 @@ pub(crate) fn check_chain(
 }
 
 /// Returns the reason if `issuer` cannot issue any certificate for `purpose`.
-pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> Result<(), String> {
+pub(crate) fn check_issuer(issuer: &CertFields, purpose: Purpose, now: UnixTime) -> Result<(), String> {
     let extensions = &issuer.extensions;
     // rustls has already required basicConstraints of all issuers but the trust anchor.
     let is_legacy_ca = issuer.is_version_1 && issuer.is_self_issued()
@@ -89,7 +89,7 @@ pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> 
     let (start, end) = issuer.validity.clone().into_inner();
     let reason = if !extensions.is_ca.unwrap_or(is_legacy_ca) {
         "it is not marked as a CA (basicConstraints CA:TRUE)"
-    } else if !allows(extensions.key_usage, KEY_CERT_SIGN) {
+    } else if !allows_any(extensions.key_usage, KEY_CERT_SIGN) {
         "its keyUsage lacks keyCertSign"
     } else if !has_extended_usage(issuer, purpose) {
         match purpose {
@@ -102,16 +102,16 @@ pub(crate) fn check_issuer(issuer: &Fields, purpose: Purpose, now: UnixTime) -> 
         // A limit of rustls.
         "its directoryName constraints are not supported"
     } else if now < start {
-        return Err(format!("its validity starts on {}", date(start)));
+        return Err(format!("its validity starts on {}", format_date(start)));
     } else if now > end {
-        return Err(format!("its validity ends on {}", date(end)));
+        return Err(format!("its validity ends on {}", format_date(end)));
     } else {
         return Ok(());
     };
     Err(reason.to_owned())
 }
 
-pub(crate) fn check_leaf(leaf: &Fields, purpose: Purpose, time: UnixTime) -> Result<(), CertificateError> {
+pub(crate) fn check_leaf(leaf: &CertFields, purpose: Purpose, time: UnixTime) -> Result<(), CertificateError> {
     let (not_before, not_after) = leaf.validity.clone().into_inner();
     let (key_usages, netscape_type) = match purpose {
         Purpose::Server => (DIGITAL_SIGNATURE | KEY_AGREEMENT | KEY_ENCIPHERMENT, SSL_SERVER),
@@ -123,8 +123,8 @@ pub(crate) fn check_leaf(leaf: &Fields, purpose: Purpose, time: UnixTime) -> Res
         Err(CertificateError::ExpiredContext { time, not_after })
     } else if leaf.extensions.has_unsupported {
         Err(CertificateError::UnhandledCriticalExtension)
-    } else if allows(leaf.extensions.key_usage, key_usages)
-        && allows(leaf.extensions.netscape_type, netscape_type)
+    } else if allows_any(leaf.extensions.key_usage, key_usages)
+        && allows_any(leaf.extensions.netscape_type, netscape_type)
         && has_extended_usage(leaf, purpose)
     {
         Ok(())
@@ -133,11 +133,11 @@ pub(crate) fn check_leaf(leaf: &Fields, purpose: Purpose, time: UnixTime) -> Res
     }
 }
 
-fn allows(bits: Option<u8>, any_of: u8) -> bool {
+fn allows_any(bits: Option<u8>, any_of: u8) -> bool {
     bits.is_none_or(|bits| bits & any_of != 0)
 }
 
-fn has_extended_usage(certificate: &Fields, purpose: Purpose) -> bool {
+fn has_extended_usage(certificate: &CertFields, purpose: Purpose) -> bool {
     let any_of = match purpose {
         Purpose::Server => SERVER_USAGES,
         Purpose::Client => CLIENT_USAGES,
@@ -150,13 +150,13 @@ fn has_extended_usage(certificate: &Fields, purpose: Purpose) -> bool {
     })
 }
 
-fn date(time: UnixTime) -> String {
+fn format_date(time: UnixTime) -> String {
     let date = DateTime::from_unix_duration(std::time::Duration::from_secs(time.as_secs()));
     date.map(|date| date.to_string()).unwrap_or_default()
 }
 
 /// Without a DNS name among the alternative names, DNS constraints apply to common names that look like one.
-fn permits_common_names(subtrees: &[Subtree], leaf: &Fields) -> bool {
+fn permits_common_names(subtrees: &[Subtree], leaf: &CertFields) -> bool {
     let is_label = |label: &[u8]| {
         let is_valid = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_".contains(byte);
         !label.is_empty() && !label.starts_with(b"-") && !label.ends_with(b"-") && label.iter().all(is_valid)
@@ -167,7 +167,7 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &Fields) -> bool {
             base.is_empty() || base.starts_with(b".") || rest.is_empty() || rest.ends_with(b".")
         })
     };
-    let forms = leaf.extensions.name_forms.as_ref();
+    let forms = leaf.extensions.san_types.as_ref();
     forms.is_some_and(|forms| forms.contains(&DNS))
         || leaf.attributes(COMMON_NAME).is_some_and(|names| {
             names
@@ -177,7 +177,7 @@ fn permits_common_names(subtrees: &[Subtree], leaf: &Fields) -> bool {
 }
 
 /// Email constraints also apply to the addresses in a subject (RFC 5280 §4.2.1.10).
-fn permits_emails(subtrees: &[Subtree], certificate: &Fields) -> bool {
+fn permits_emails(subtrees: &[Subtree], certificate: &CertFields) -> bool {
     let is_within = |address: &[u8], base: &[u8]| {
         let (mailbox, host) = match base.iter().rposition(|byte| *byte == b'@') {
             Some(at) => base.split_at(at),

@@ -14,21 +14,21 @@ use crate::constraints::check_chain;
 use crate::errors::rejection;
 use crate::provider;
 use crate::public_key::{self, Certificate};
-use crate::trust_anchors::{Anchor, Role};
-use crate::x509_fields::Fields;
+use crate::trust_anchors::{Anchor, PeerRole};
+use crate::x509_fields::CertFields;
 
 /// Decides on a certificate for which the rules of the web PKI have resulted in `error`.
-pub(crate) fn reconsider(
+pub(crate) fn verify_fallback(
     anchors: &[Anchor],
     der: &CertificateDer<'_>,
-    role: Role<'_>,
+    role: PeerRole<'_>,
     now: UnixTime,
     error: Error,
 ) -> Result<(), Error> {
-    let (Ok(parsed), Some(leaf)) = (public_key::parse(der), Fields::read(der)) else {
+    let (Ok(parsed), Some(leaf)) = (public_key::parse(der), CertFields::parse(der)) else {
         return Err(error);
     };
-    let has_names = leaf.extensions.name_forms.is_some();
+    let has_names = leaf.extensions.san_types.is_some();
     let is_pinned = anchors.iter().any(|anchor| anchor.pins(der));
     if is_pinned {
         check_chain(&leaf, &[], role.purpose(), now)?;
@@ -36,7 +36,7 @@ pub(crate) fn reconsider(
         let form = match leaf.extensions.is_ca {
             _ if leaf.is_version_1 => "has X.509 version 1",
             Some(true) => "is marked as a CA (CA:TRUE)",
-            _ if is_about_name(&error) && !has_names => return Err(lacks_names()),
+            _ if is_name_mismatch(&error) && !has_names => return Err(missing_san_error()),
             _ => return Err(error),
         };
         let issuers = anchors
@@ -51,15 +51,15 @@ pub(crate) fn reconsider(
         })?;
     }
     match role {
-        Role::Client => Ok(()),
-        Role::Server(name) if has_names => verify_server_name(&ParsedCertificate::try_from(der)?, name),
+        PeerRole::Client => Ok(()),
+        PeerRole::Server(name) if has_names => verify_server_name(&ParsedCertificate::try_from(der)?, name),
         // A CA may sign any common name for a client, so only a certificate that the operator chose is matched by it.
-        Role::Server(name) if is_pinned => check_common_name(&parsed, name),
-        Role::Server(_) => Err(lacks_names()),
+        PeerRole::Server(name) if is_pinned => check_common_name(&parsed, name),
+        PeerRole::Server(_) => Err(missing_san_error()),
     }
 }
 
-fn is_about_name(error: &Error) -> bool {
+fn is_name_mismatch(error: &Error) -> bool {
     use CertificateError::{NotValidForName, NotValidForNameContext};
     matches!(
         error,
@@ -67,7 +67,7 @@ fn is_about_name(error: &Error) -> bool {
     )
 }
 
-fn lacks_names() -> Error {
+fn missing_san_error() -> Error {
     let text = "the server's certificate has no subjectAltName, and its common name is not used; reissue it with a subjectAltName";
     rejection(text.to_owned())
 }

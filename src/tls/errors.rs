@@ -13,7 +13,7 @@ pub(crate) fn rejection(text: String) -> Error {
 }
 
 /// Converts the errors that have their own alert or explanation. The conversion of rustls is private.
-pub(crate) fn of_webpki(error: webpki::Error) -> Error {
+pub(crate) fn from_webpki(error: webpki::Error) -> Error {
     use webpki::Error as Webpki;
     Error::InvalidCertificate(match error {
         Webpki::BadDer | Webpki::BadDerTime | Webpki::TrailingData(_) => CertificateError::BadEncoding,

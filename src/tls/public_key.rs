@@ -37,10 +37,10 @@ pub(crate) fn public_key(certificate: &Certificate) -> Result<SubjectPublicKeyIn
 /// Names the key type of a certificate if Weir cannot verify its signatures, as in "ECDSA P-521".
 #[must_use]
 pub fn unsupported_key(certificate: &CertificateDer<'_>) -> Option<String> {
-    unsupported(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
+    unsupported_type(&parse(certificate).ok()?, RSA_VERIFIED_BITS_MAX)
 }
 
-pub(crate) fn unsupported(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
+pub(crate) fn unsupported_type(certificate: &Certificate, rsa_bits_max: usize) -> Option<String> {
     let key = certificate.tbs_certificate().subject_public_key_info();
     let curve = || {
         key.algorithm
@@ -99,7 +99,7 @@ pub(crate) fn verify<'a>(
 }
 
 /// The certificate, if rustls cannot read its key because of its version.
-pub(crate) fn version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
+pub(crate) fn parse_version_1(der: &CertificateDer<'_>) -> Option<Certificate> {
     parse(der)
         .ok()
         .filter(|certificate| certificate.tbs_certificate().version() == Version::V1)

@@ -12,20 +12,20 @@ use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
 
 use crate::constraints::{Purpose, check_chain};
-use crate::errors::{of_webpki, rejection};
-use crate::x509_fields::Fields;
+use crate::errors::{from_webpki, rejection};
+use crate::x509_fields::CertFields;
 use crate::{direct_trust, provider};
 
 /// The identity that a peer must prove.
 #[derive(Clone, Copy)]
-pub(crate) enum Role<'n> {
+pub(crate) enum PeerRole<'n> {
     Server(&'n ServerName<'n>),
     Client,
 }
 
 /// The origin of trusted certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub(crate) enum AnchorSource {
     CaFile,
     System,
 }
@@ -36,17 +36,17 @@ pub(crate) struct Anchors {
     store: RootCertStore,
     /// In the order of `store`.
     anchors: Vec<Anchor>,
-    source: Source,
+    source: AnchorSource,
 }
 
 #[derive(Debug)]
 pub(crate) struct Anchor {
-    pub(crate) fields: Fields,
+    pub(crate) fields: CertFields,
     /// `None` for a system CA, which no peer may present. Each upstream has its own copy of those.
     pub(crate) der: Option<CertificateDer<'static>>,
 }
 
-impl Role<'_> {
+impl PeerRole<'_> {
     pub(crate) fn purpose(self) -> Purpose {
         match self {
             Self::Server(_) => Purpose::Server,
@@ -63,13 +63,13 @@ impl Anchor {
 
 impl Anchors {
     /// Skips malformed certificates, and fails if none is left.
-    pub(crate) fn new(certificates: &[CertificateDer<'_>], source: Source) -> Result<Self, Error> {
+    pub(crate) fn new(certificates: &[CertificateDer<'_>], source: AnchorSource) -> Result<Self, Error> {
         let (mut store, mut anchors) = (RootCertStore::empty(), Vec::new());
         for der in certificates {
-            if let Some(fields) = Fields::read(der)
+            if let Some(fields) = CertFields::parse(der)
                 && store.add(der.clone()).is_ok()
             {
-                let is_needed = source == Source::CaFile || fields.extensions.is_ca != Some(true);
+                let is_needed = source == AnchorSource::CaFile || fields.extensions.is_ca != Some(true);
                 let der = is_needed.then(|| der.clone().into_owned());
                 anchors.push(Anchor { fields, der });
             }
@@ -92,18 +92,18 @@ impl Anchors {
         &self,
         leaf: &CertificateDer<'_>,
         chain: &[CertificateDer<'_>],
-        role: Role<'_>,
+        role: PeerRole<'_>,
         now: UnixTime,
     ) -> Result<(), Error> {
         let verified = self
             .find_path(leaf, chain, role.purpose(), now)
             .and_then(|()| match role {
-                Role::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
-                Role::Client => Ok(()),
+                PeerRole::Server(name) => verify_server_name(&ParsedCertificate::try_from(leaf)?, name),
+                PeerRole::Client => Ok(()),
             });
         match verified {
-            Err(error) if self.source == Source::CaFile => {
-                direct_trust::reconsider(&self.anchors, leaf, role, now, error)
+            Err(error) if self.source == AnchorSource::CaFile => {
+                direct_trust::verify_fallback(&self.anchors, leaf, role, now, error)
             }
             verified => verified,
         }
@@ -129,7 +129,7 @@ impl Anchors {
             })
         };
         let algorithms = provider().signature_verification_algorithms.all;
-        let parsed = EndEntityCert::try_from(leaf).map_err(of_webpki)?;
+        let parsed = EndEntityCert::try_from(leaf).map_err(from_webpki)?;
         let path = parsed.verify_for_usage(
             algorithms,
             &self.store.roots,
@@ -140,7 +140,7 @@ impl Anchors {
             Some(&check),
         );
         path.map(drop)
-            .map_err(|error| violation.take().unwrap_or_else(|| of_webpki(error)))
+            .map_err(|error| violation.take().unwrap_or_else(|| from_webpki(error)))
     }
 
     fn check_path(
@@ -154,7 +154,7 @@ impl Anchors {
         let mut anchors = self.store.roots.iter().zip(&self.anchors);
         let found = anchors.find(|(root, _)| std::ptr::eq(*root, path.anchor()));
         let (_, anchor) = found.ok_or(CertificateError::UnknownIssuer)?;
-        let read = |der: &[u8]| Fields::read(der).ok_or(CertificateError::BadEncoding);
+        let read = |der: &[u8]| CertFields::parse(der).ok_or(CertificateError::BadEncoding);
         let intermediates = path.intermediate_certificates().map(|ca| read(&ca.der()));
         let intermediates = intermediates.collect::<Result<Vec<_>, _>>()?;
         let issuers = match anchor.pins(leaf) {

@@ -7,8 +7,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved, SignatureScheme};
 
 use crate::provider;
-use crate::public_key::{public_key, verify, version_1};
-use crate::trust_anchors::{Anchors, Role, Source};
+use crate::public_key::{public_key, verify, parse_version_1};
+use crate::trust_anchors::{Anchors, PeerRole, AnchorSource};
 
 /// Verifies servers.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl ServerVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn private(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Ok(Self(Some(Anchors::new(certificates, Source::CaFile)?)))
+        Ok(Self(Some(Anchors::new(certificates, AnchorSource::CaFile)?)))
     }
 
     /// Trusts the system's CAs, for certificates of the web PKI only.
@@ -36,7 +36,7 @@ impl ServerVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn public(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        Ok(Self(Some(Anchors::new(certificates, Source::System)?)))
+        Ok(Self(Some(Anchors::new(certificates, AnchorSource::System)?)))
     }
 
     /// Accepts any certificate. The server must still have its private key.
@@ -52,7 +52,7 @@ impl ClientVerifier {
     /// # Errors
     /// None of them is usable.
     pub fn new(certificates: &[CertificateDer<'_>]) -> Result<Self, Error> {
-        let anchors = Anchors::new(certificates, Source::CaFile)?;
+        let anchors = Anchors::new(certificates, AnchorSource::CaFile)?;
         Ok(Self {
             subjects: anchors.subjects(),
             anchors,
@@ -122,7 +122,7 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if let Some(anchors) = &self.0 {
-            anchors.verify(leaf, chain, Role::Server(name), now)?;
+            anchors.verify(leaf, chain, PeerRole::Server(name), now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -145,7 +145,7 @@ impl ClientCertVerifier for ClientVerifier {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.anchors.verify(leaf, chain, Role::Client, now)?;
+        self.anchors.verify(leaf, chain, PeerRole::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 

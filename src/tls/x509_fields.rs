@@ -21,7 +21,7 @@ const NETSCAPE_TYPE: Oid = Oid::new_unwrap("2.16.840.1.113730.1.1");
 const PROXY_CERTIFICATE: Oid = Oid::new_unwrap("1.3.6.1.5.5.7.1.14");
 
 /// Extensions that OpenSSL allows to be critical, although its default verification of a TLS peer does not depend on them.
-const IGNORED: [Oid; 8] = [
+const IGNORED_EXTENSIONS: [Oid; 8] = [
     Oid::new_unwrap("2.5.29.31"),            // cRLDistributionPoints
     Oid::new_unwrap("2.5.29.32"),            // certificatePolicies
     Oid::new_unwrap("2.5.29.33"),            // policyMappings
@@ -39,7 +39,7 @@ pub(crate) const DIRECTORY: u32 = 4;
 
 /// The fields of one certificate. `None` stands for an absent extension.
 #[derive(Debug)]
-pub(crate) struct Fields {
+pub(crate) struct CertFields {
     pub(crate) is_version_1: bool,
     /// In DER.
     pub(crate) issuer: Vec<u8>,
@@ -59,7 +59,7 @@ pub(crate) struct Extensions {
     /// The contents of the object identifiers.
     pub(crate) extended_key_usage: Option<Vec<Vec<u8>>>,
     /// The forms of the subject's alternative names.
-    pub(crate) name_forms: Option<Vec<u32>>,
+    pub(crate) san_types: Option<Vec<u32>>,
     pub(crate) name_constraints: Option<Vec<Subtree>>,
     /// An unknown critical extension, or that of a proxy certificate (RFC 3820).
     pub(crate) has_unsupported: bool,
@@ -73,22 +73,22 @@ pub(crate) struct Subtree {
     pub(crate) base: Vec<u8>,
 }
 
-impl Fields {
+impl CertFields {
     /// Returns `None` if the certificate is malformed.
-    pub(crate) fn read(der: &[u8]) -> Option<Self> {
-        let content = items(*items(AnyRef::from_der(der).ok()?)?.first()?)?;
+    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
+        let content = elements(*elements(AnyRef::from_der(der).ok()?)?.first()?)?;
         let is_version_1 = content.first()?.tag() == Tag::Integer;
         let [_serial, _algorithm, issuer, validity, subject, _key, rest @ ..] =
             content.get(usize::from(!is_version_1)..)?
         else {
             return None;
         };
-        let [start, end] = items(*validity)?[..] else {
+        let [start, end] = elements(*validity)?[..] else {
             return None;
         };
         let mut extensions = Extensions::default();
-        if let Some(tagged) = rest.iter().find(|field| number(**field) == 3) {
-            for extension in items(*items(*tagged)?.first()?)? {
+        if let Some(tagged) = rest.iter().find(|field| tag_number(**field) == 3) {
+            for extension in elements(*elements(*tagged)?.first()?)? {
                 extensions.add(extension)?;
             }
         }
@@ -96,7 +96,7 @@ impl Fields {
             is_version_1,
             issuer: issuer.to_der().ok()?,
             subject: subject.to_der().ok()?,
-            validity: time(start)?..=time(end)?,
+            validity: parse_time(start)?..=parse_time(end)?,
             extensions,
         })
     }
@@ -106,16 +106,16 @@ impl Fields {
     }
 
     /// The subject, for messages.
-    pub(crate) fn name(&self) -> String {
+    pub(crate) fn display_name(&self) -> String {
         Name::from_der(&self.subject).map_or_else(|_| "unreadable name".to_owned(), |name| name.to_string())
     }
 
     /// Returns the subject's attributes of type `id`. Dropping zero bytes converts ASCII text from UTF-16.
     pub(crate) fn attributes(&self, id: Oid) -> Option<Vec<Vec<u8>>> {
         let mut values = Vec::new();
-        for set in items(AnyRef::from_der(&self.subject).ok()?)? {
-            for attribute in items(set)? {
-                if let [kind, value] = items(attribute)?[..]
+        for set in elements(AnyRef::from_der(&self.subject).ok()?)? {
+            for attribute in elements(set)? {
+                if let [kind, value] = elements(attribute)?[..]
                     && kind.value() == id.as_bytes()
                 {
                     values.push(value.value().iter().copied().filter(|byte| *byte != 0).collect());
@@ -128,13 +128,13 @@ impl Fields {
 
 impl Extensions {
     fn add(&mut self, extension: AnyRef<'_>) -> Option<()> {
-        let parts = items(extension)?;
+        let parts = elements(extension)?;
         let (id, content) = (parts.first()?.value(), parts.last()?.value());
         let is = |known: &Oid| known.as_bytes() == id;
         let value = || AnyRef::from_der(content).ok();
         let bits = || Some(value()?.value().get(1).copied().unwrap_or(0));
         if is(&BASIC_CONSTRAINTS) {
-            let parts = items(value()?)?;
+            let parts = elements(value()?)?;
             self.is_ca = Some(has_true(&parts));
             let length = parts.iter().find(|part| part.tag() == Tag::Integer);
             self.path_length_max = length.map(|length| length.decode_as::<u64>()).transpose().ok()?;
@@ -143,13 +143,13 @@ impl Extensions {
         } else if is(&NETSCAPE_TYPE) {
             self.netscape_type = Some(bits()?);
         } else if is(&EXTENDED_KEY_USAGE) {
-            self.extended_key_usage = Some(items(value()?)?.iter().map(|id| id.value().to_vec()).collect());
+            self.extended_key_usage = Some(elements(value()?)?.iter().map(|id| id.value().to_vec()).collect());
         } else if is(&SUBJECT_ALT_NAME) {
-            self.name_forms = Some(items(value()?)?.into_iter().map(number).collect());
+            self.san_types = Some(elements(value()?)?.into_iter().map(tag_number).collect());
         } else if is(&NAME_CONSTRAINTS) {
             self.name_constraints = Some(subtrees(value()?)?);
         } else {
-            self.has_unsupported |= is(&PROXY_CERTIFICATE) || has_true(&parts) && !IGNORED.iter().any(is);
+            self.has_unsupported |= is(&PROXY_CERTIFICATE) || has_true(&parts) && !IGNORED_EXTENSIONS.iter().any(is);
         }
         Some(())
     }
@@ -157,12 +157,12 @@ impl Extensions {
 
 fn subtrees(constraints: AnyRef<'_>) -> Option<Vec<Subtree>> {
     let mut subtrees = Vec::new();
-    for list in items(constraints)? {
-        for subtree in items(list)? {
-            let base = *items(subtree)?.first()?;
+    for list in elements(constraints)? {
+        for subtree in elements(list)? {
+            let base = *elements(subtree)?.first()?;
             subtrees.push(Subtree {
-                is_permitted: number(list) == 0,
-                form: number(base),
+                is_permitted: tag_number(list) == 0,
+                form: tag_number(base),
                 base: base.value().to_vec(),
             });
         }
@@ -171,15 +171,15 @@ fn subtrees(constraints: AnyRef<'_>) -> Option<Vec<Subtree>> {
 }
 
 /// Returns the elements of a constructed value.
-fn items(value: AnyRef<'_>) -> Option<Vec<AnyRef<'_>>> {
-    let (mut reader, mut items) = (SliceReader::new(value.value()).ok()?, Vec::new());
+fn elements(value: AnyRef<'_>) -> Option<Vec<AnyRef<'_>>> {
+    let (mut reader, mut elements) = (SliceReader::new(value.value()).ok()?, Vec::new());
     while !reader.is_finished() {
-        items.push(reader.decode().ok()?);
+        elements.push(reader.decode().ok()?);
     }
-    Some(items)
+    Some(elements)
 }
 
-fn number(value: AnyRef<'_>) -> u32 {
+fn tag_number(value: AnyRef<'_>) -> u32 {
     value.tag().number().value()
 }
 
@@ -190,7 +190,7 @@ fn has_true(parts: &[AnyRef<'_>]) -> bool {
 }
 
 /// Earlier dates become 1970.
-fn time(value: AnyRef<'_>) -> Option<UnixTime> {
+fn parse_time(value: AnyRef<'_>) -> Option<UnixTime> {
     let text = value.value();
     let is_early = match value.tag() {
         // Years from 50 belong to the 20th century (RFC 5280 §4.1.2.5.1).

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use describe::describe;
 use weir_core::gossip::FrameError;
 use weir_core::gossip::codec::{
-    Body, Delta, FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_RIGHTS, Frame, TransferKind, decode,
+    Body, Delta, FRAME_VERSION, FRAME_VERSION_MIN, FRAME_VERSION_TOKENS, Frame, TransferKind, decode,
     encode_as,
 };
 
@@ -68,7 +68,7 @@ fn the_captures_of_each_version_hold_the_parts_of_the_protocol_listed_here() {
         if version > 1 {
             missing.push("several logs");
         }
-        if version >= FRAME_VERSION_RIGHTS {
+        if version >= FRAME_VERSION_TOKENS {
             missing.extend(["grants", "asks", "answers", "empty", "several transfers"]);
         }
         for (path, bytes) in captured(version) {

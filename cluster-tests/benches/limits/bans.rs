@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster_tests::clients::probes;
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::{Cluster, DEADLINE};
 use futures_util::future::{join, join_all};
 use tokio::time::{Instant, sleep};
@@ -25,7 +25,7 @@ pub(crate) async fn propagation(cluster: &Cluster) -> Column {
             connections.push(connection);
         }
         let began = Instant::now();
-        let denials = connections.into_iter().map(async |mut connection: Connection| {
+        let denials = connections.into_iter().map(async |mut connection: RawConnection| {
             while connection
                 .get("ban", &identity, "")
                 .await

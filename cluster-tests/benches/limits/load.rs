@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use cluster_tests::Cluster;
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use rand::rngs::StdRng;
@@ -93,14 +93,14 @@ impl Pattern {
 /// The idle connections to one node.
 struct Pool {
     address: SocketAddr,
-    idle: Mutex<Vec<Connection>>,
+    idle: Mutex<Vec<RawConnection>>,
 }
 
 impl Pool {
     async fn open(address: SocketAddr, connections: usize) -> Self {
         let mut idle = Vec::new();
         for _ in 0..connections {
-            idle.push(Connection::open(address).await.expect("the node listens"));
+            idle.push(RawConnection::open(address).await.expect("the node listens"));
         }
         let idle = Mutex::new(idle);
         Self { address, idle }
@@ -111,7 +111,7 @@ impl Pool {
         let idle = self.idle.lock().expect("no holder of this lock panics").pop();
         let mut connection = match idle {
             Some(connection) => connection,
-            None => Connection::open(self.address).await.expect("the node listens"),
+            None => RawConnection::open(self.address).await.expect("the node listens"),
         };
         let sent = Instant::now();
         let status = connection.get(route, identity, headers).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cluster_tests::Cluster;
 use cluster_tests::clients::probes;
-use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::upstream::DELAY_HEADER;
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -94,16 +94,16 @@ async fn start(nodes: usize, latency: u64) -> Cluster {
         .config(&config)
         .nodes(nodes)
         .workers(1);
-    let mut cluster = if latency > 0 { builder.wired(1) } else { builder }
+    let mut cluster = if latency > 0 { builder.with_proxy(1) } else { builder }
         .launch()
         .await;
     if latency > 0 {
-        cluster.wire().set_weather(Weather {
-            distance: Duration::from_millis(latency),
-            ..Weather::default()
+        cluster.proxy().set_impairment(Impairment {
+            latency: Duration::from_millis(latency),
+            ..Impairment::default()
         });
     }
-    cluster.formed().await;
+    cluster.await_formed().await;
     sleep(QUIET).await;
     cluster
 }
@@ -151,7 +151,7 @@ async fn peaks(cluster: &Cluster) -> Column {
             .await;
         (
             format!("Peak concurrency, limit {SLOTS}: {}", pattern.name()),
-            cluster.upstream.peak(&identity).to_string(),
+            cluster.upstream.peak_concurrency(&identity).to_string(),
         )
     });
     join_all(cells).await

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use cluster_tests::clients::probes::{take_exactly, take_slots};
-use cluster_tests::clients::raw_connection::{Connection, WEBSOCKET};
+use cluster_tests::clients::raw_connection::{RawConnection, WEBSOCKET};
 use cluster_tests::upstream::DELAY_HEADER;
-use cluster_tests::{Cluster, DEADLINE, wait_until, while_rising};
+use cluster_tests::{Cluster, DEADLINE, wait_until, while_progressing};
 use futures_util::future::join_all;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -68,7 +68,7 @@ pub(crate) async fn crashes(cluster: &mut Cluster) -> Column {
             format!("{:.1} s", killed.elapsed().as_secs_f64()),
         ));
         cluster.nodes[victim].start();
-        cluster.formed().await;
+        cluster.await_formed().await;
     }
     column
 }
@@ -91,12 +91,12 @@ pub(crate) async fn leaks(cluster: &mut Cluster) -> Column {
             let node = &mut cluster.nodes[rng.random_range(1..nodes.len())];
             node.kill();
             node.start();
-            node.ready().await;
+            node.await_ready().await;
         }
         clients.join_all().await;
     };
-    while_rising("answered requests", DEADLINE, &progress.answered, load).await;
-    cluster.formed().await;
+    while_progressing("answered requests", DEADLINE, &progress.answered, load).await;
+    cluster.await_formed().await;
     let ended = Instant::now();
     let missing = KEYS.map(async |(route, identity)| {
         loop {
@@ -123,7 +123,7 @@ pub(crate) async fn leaks(cluster: &mut Cluster) -> Column {
 async fn call(nodes: Vec<SocketAddr>, progress: Arc<Progress>, mut rng: StdRng) {
     let Progress { sent, answered } = &*progress;
     while sent.load(Relaxed) < REQUESTS {
-        let Ok(mut connection) = Connection::open(nodes[rng.random_range(0..nodes.len())]).await else {
+        let Ok(mut connection) = RawConnection::open(nodes[rng.random_range(0..nodes.len())]).await else {
             sleep(RETRY).await;
             continue;
         };

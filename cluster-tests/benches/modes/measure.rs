@@ -183,12 +183,12 @@ async fn steady(
     let clients = u32::try_from(STEADY_CLIENTS)?;
     let requests = usize::try_from(OFFERED * limit)?;
     let pause = (window - STEADY_SPARE) * clients / u32::try_from(requests)?;
-    let next = Window::in_progress(window).next();
+    let next = Window::current(window).next();
     let flood = Flood::new(&identity, contestant.limited(), next)
         .clients(STEADY_CLIENTS)
         .requests(requests)
         .pause(pause);
-    next.starts().await;
+    next.await_start().await;
     let before = contestant.messages().await?;
     let tally = flood.run().await;
     let messages = contestant.messages().await? - before;
@@ -199,7 +199,7 @@ async fn steady(
 /// Everything at the instant in which a window starts.
 async fn burst(contestant: &Contestant, number: usize, limit: u64, window: Duration) -> anyhow::Result<f64> {
     let identity = format!("burst-{number}");
-    let next = Window::in_progress(window).next();
+    let next = Window::current(window).next();
     let tally = Flood::new(&identity, contestant.limited(), next)
         .clients(BURST_CLIENTS)
         .requests(usize::try_from(OFFERED * limit)?)

@@ -9,13 +9,13 @@ use hyper::body::{Frame, Incoming};
 use serde_json::{Value, json};
 
 use super::resource::Name;
-use crate::api_server::responses::{Answer, answer, code, is_selected, shown, text};
+use crate::api_server::responses::{ApiResponse, json_response, code, is_selected, representation, text};
 use crate::api_server::store::{Call, Fault};
 use crate::api_server::watch::Watch;
 use crate::api_server::{Server, resource};
 
 impl Server {
-    pub(super) async fn answer(&self, request: Request<Incoming>) -> Answer {
+    pub(super) async fn handle(&self, request: Request<Incoming>) -> ApiResponse {
         let (parts, body) = request.into_parts();
         let body = body
             .collect()
@@ -54,64 +54,64 @@ impl Server {
             let mut store = self.store();
             store.calls.push(call.clone());
             let fault = store.faults.get(&plural).copied();
-            if matches!(fault, Some(Fault::Code(_) | Fault::Throttled | Fault::Unknown)) {
-                store.fire(&plural);
+            if matches!(fault, Some(Fault::Status(_) | Fault::Throttled | Fault::NotInstalled)) {
+                store.record_fault(&plural);
             }
             fault
         };
         match fault {
-            Some(Fault::Code(failure)) => return code(StatusCode::from_u16(failure).unwrap()),
+            Some(Fault::Status(failure)) => return code(StatusCode::from_u16(failure).unwrap()),
             Some(Fault::Throttled) => {
-                let mut answer = code(StatusCode::TOO_MANY_REQUESTS);
-                answer.headers_mut().insert(RETRY_AFTER, "1".parse().unwrap());
-                return answer;
+                let mut response = code(StatusCode::TOO_MANY_REQUESTS);
+                response.headers_mut().insert(RETRY_AFTER, "1".parse().unwrap());
+                return response;
             }
-            Some(Fault::UnknownAndForbidden) => return code(StatusCode::FORBIDDEN),
-            Some(Fault::Unknown) => return text(StatusCode::NOT_FOUND, "404 page not found\n"),
+            Some(Fault::Forbidden) => return code(StatusCode::FORBIDDEN),
+            Some(Fault::NotInstalled) => return text(StatusCode::NOT_FOUND, "404 page not found\n"),
             _ => {}
         }
-        let answer = match (&parts.method, &call.name) {
+        let response = match (&parts.method, &call.name) {
             (&Method::GET, None) if call.query.contains_key("watch") => self.watch(&call, namespace),
             (&Method::GET, None) => self.list(&call, namespace, &group_version),
-            _ => self.change(&call, rest.get(2).copied(), &body, namespace),
+            _ => self.handle_object(&call, rest.get(2).copied(), &body, namespace),
         };
-        self.announce();
-        answer
+        self.notify_watches();
+        response
     }
 
-    fn groups(&self) -> Answer {
-        let known = self.known();
-        let groups = known.iter().filter_map(|(group_version, _)| {
+    fn groups(&self) -> ApiResponse {
+        let served = self.served_resources();
+        let groups = served.iter().filter_map(|(group_version, _)| {
             let (group, _) = group_version.split_once('/')?;
             Some(json!({"name": group, "versions": [{"groupVersion": group_version, "version": "v1"}]}))
         });
-        answer(
+        json_response(
             StatusCode::OK,
             &json!({"kind": "APIGroupList", "groups": groups.collect::<Vec<_>>()}),
         )
     }
 
-    fn resources(&self, group_version: &str) -> Answer {
-        let known = self.known();
-        let resources = known.iter().filter(|(of, _)| of == group_version);
+    fn resources(&self, group_version: &str) -> ApiResponse {
+        let served = self.served_resources();
+        let resources = served.iter().filter(|(of, _)| of == group_version);
         let resources: Vec<_> = resources.map(|(_, plural)| json!({"name": plural})).collect();
         if resources.is_empty() {
             return text(StatusCode::NOT_FOUND, "404 page not found\n");
         }
-        answer(
+        json_response(
             StatusCode::OK,
             &json!({"kind": "APIResourceList", "resources": resources}),
         )
     }
 
     /// Each kind that is known: the group and version, and the plural.
-    fn known(&self) -> Vec<(String, &'static str)> {
+    fn served_resources(&self) -> Vec<(String, &'static str)> {
         let store = self.store();
         let resources = resource::RESOURCES.into_iter();
         let known = resources.filter(|resource| {
             !matches!(
                 store.faults.get(resource.plural),
-                Some(Fault::Unknown | Fault::UnknownAndForbidden)
+                Some(Fault::NotInstalled | Fault::Forbidden)
             )
         });
         known
@@ -124,11 +124,11 @@ impl Server {
             .collect()
     }
 
-    fn list(&self, call: &Call, namespace: &str, group_version: &str) -> Answer {
+    fn list(&self, call: &Call, namespace: &str, group_version: &str) -> ApiResponse {
         let mut store = self.store();
         let (revision, mut rest) = match call.query.get("continue") {
-            Some(_) if store.faults.get(&call.plural) == Some(&Fault::LostPages) => {
-                store.fire(&call.plural);
+            Some(_) if store.faults.get(&call.plural) == Some(&Fault::ExpiredPages) => {
+                store.record_fault(&call.plural);
                 return code(StatusCode::GONE);
             }
             Some(token) => store.pages.remove(token).expect("each page is asked for once"),
@@ -138,7 +138,7 @@ impl Server {
                     *plural == call.plural && is_selected(call, namespace, object)
                 });
                 let objects = objects.map(|(_, object)| {
-                    let mut object = shown(call, object);
+                    let mut object = representation(call, object);
                     // Lists of what is built in leave out what it is.
                     if !group_version.contains("gateway") {
                         let object = object.as_object_mut().unwrap();
@@ -160,19 +160,19 @@ impl Server {
             metadata["continue"] = json!(token);
             store.pages.insert(token, (revision, next));
         }
-        answer(
+        json_response(
             StatusCode::OK,
             &json!({"kind": "List", "metadata": metadata, "items": rest}),
         )
     }
 
-    fn watch(&self, call: &Call, namespace: &str) -> Answer {
+    fn watch(&self, call: &Call, namespace: &str) -> ApiResponse {
         let watch = Watch {
             server: self.clone(),
             call: call.clone(),
             namespace: namespace.to_owned(),
-            from: call.query["resourceVersion"].parse().unwrap(),
-            seen: 0,
+            sent_revision: call.query["resourceVersion"].parse().unwrap(),
+            scanned_revision: 0,
             revisions: self.state.revision.subscribe(),
             end: None,
         };
@@ -183,64 +183,64 @@ impl Server {
         Response::new(StreamBody::new(lines).boxed_unsync())
     }
 
-    fn change(&self, call: &Call, part: Option<&str>, body: &Bytes, namespace: &str) -> Answer {
+    fn handle_object(&self, call: &Call, subresource: Option<&str>, body: &Bytes, namespace: &str) -> ApiResponse {
         let plural = &call.plural;
         let mut store = self.store();
         if let Some(failure) = store.write_fault.filter(|_| plural == "httproutes") {
             return code(StatusCode::from_u16(failure).unwrap());
         }
-        let mut given: Value = serde_json::from_slice(body).unwrap_or_default();
+        let mut submitted: Value = serde_json::from_slice(body).unwrap_or_default();
         let Some(name) = &call.name else {
-            let name = Name::new(namespace, given["metadata"]["name"].as_str().unwrap());
+            let name = Name::new(namespace, submitted["metadata"]["name"].as_str().unwrap());
             if store.objects.contains_key(&(plural.clone(), name.clone())) {
                 return code(StatusCode::CONFLICT);
             }
-            return answer(StatusCode::CREATED, &store.write("ADDED", plural, &name, given));
+            return json_response(StatusCode::CREATED, &store.write("ADDED", plural, &name, submitted));
         };
-        let known = store.objects.get(&(plural.clone(), name.clone())).cloned();
-        let Some(mut known) = known else {
+        let stored = store.objects.get(&(plural.clone(), name.clone())).cloned();
+        let Some(mut stored) = stored else {
             // What is applied is made.
-            if call.method != Method::PATCH || part.is_some() {
+            if call.method != Method::PATCH || subresource.is_some() {
                 return code(StatusCode::NOT_FOUND);
             }
-            given["metadata"]["uid"] = json!(format!("uid {}", store.revision));
-            return answer(StatusCode::CREATED, &store.write("ADDED", plural, name, given));
+            submitted["metadata"]["uid"] = json!(format!("uid {}", store.revision));
+            return json_response(StatusCode::CREATED, &store.write("ADDED", plural, name, submitted));
         };
-        let version = known["metadata"]["resourceVersion"].clone();
-        match (&call.method, part) {
-            (&Method::GET, _) => return answer(StatusCode::OK, &known),
+        let version = stored["metadata"]["resourceVersion"].clone();
+        match (&call.method, subresource) {
+            (&Method::GET, _) => return json_response(StatusCode::OK, &stored),
             (&Method::DELETE, _) => {
-                let wanted = &given["preconditions"]["resourceVersion"];
+                let wanted = &submitted["preconditions"]["resourceVersion"];
                 if !wanted.is_null() && *wanted != version {
                     return code(StatusCode::CONFLICT);
                 }
-                return answer(StatusCode::OK, &store.write("DELETED", plural, name, known));
+                return json_response(StatusCode::OK, &store.write("DELETED", plural, name, stored));
             }
-            (&Method::PUT, _) => known = given,
+            (&Method::PUT, _) => stored = submitted,
             (&Method::PATCH, Some("status")) => {
-                if store.faults.get(plural) == Some(&Fault::Overtaken) {
+                if store.faults.get(plural) == Some(&Fault::StatusConflict) {
                     store.faults.remove(plural);
-                    store.fire(plural);
-                    let mut changed = known.clone();
+                    store.record_fault(plural);
+                    let mut changed = stored.clone();
                     changed["spec"]["overtaken"] = json!(true);
                     store.write("MODIFIED", plural, name, changed);
                     return code(StatusCode::CONFLICT);
                 }
-                let mut patched = known.clone();
+                let mut patched = stored.clone();
                 json_patch::patch(
                     &mut patched,
-                    &serde_json::from_value::<json_patch::Patch>(given).unwrap(),
+                    &serde_json::from_value::<json_patch::Patch>(submitted).unwrap(),
                 )
                 .unwrap();
-                known["status"] = patched["status"].take();
-                known["metadata"]["resourceVersion"] = patched["metadata"]["resourceVersion"].take();
+                stored["status"] = patched["status"].take();
+                stored["metadata"]["resourceVersion"] = patched["metadata"]["resourceVersion"].take();
             }
-            (&Method::PATCH, None) => json_patch::merge(&mut known, &given),
+            (&Method::PATCH, None) => json_patch::merge(&mut stored, &submitted),
             _ => return code(StatusCode::METHOD_NOT_ALLOWED),
         }
-        if known["metadata"]["resourceVersion"] != version {
+        if stored["metadata"]["resourceVersion"] != version {
             return code(StatusCode::CONFLICT);
         }
-        answer(StatusCode::OK, &store.write("MODIFIED", plural, name, known))
+        json_response(StatusCode::OK, &store.write("MODIFIED", plural, name, stored))
     }
 }

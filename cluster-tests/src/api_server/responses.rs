@@ -10,7 +10,7 @@ use crate::api_server::store::Call;
 
 type Body = UnsyncBoxBody<Bytes, &'static str>;
 
-pub(super) type Answer = Response<Body>;
+pub(super) type ApiResponse = Response<Body>;
 
 pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool {
     let selector = call
@@ -26,7 +26,7 @@ pub(super) fn is_selected(call: &Call, namespace: &str, object: &Value) -> bool 
 }
 
 /// `object` in the form that `call` asks for.
-pub(super) fn shown(call: &Call, object: &Value) -> Value {
+pub(super) fn representation(call: &Call, object: &Value) -> Value {
     if call.is_metadata_only {
         return json!({"kind": "PartialObjectMetadata", "metadata": object["metadata"]});
     }
@@ -37,19 +37,19 @@ pub(super) fn line(r#type: &str, object: &Value) -> Bytes {
     format!("{}\n", json!({"type": r#type, "object": object})).into()
 }
 
-pub(super) fn text(code: StatusCode, text: &str) -> Answer {
+pub(super) fn text(code: StatusCode, text: &str) -> ApiResponse {
     let body = Full::new(Bytes::copy_from_slice(text.as_bytes())).map_err(|never| match never {});
-    let mut answer = Response::new(body.boxed_unsync());
-    *answer.status_mut() = code;
-    answer
+    let mut response = Response::new(body.boxed_unsync());
+    *response.status_mut() = code;
+    response
 }
 
-pub(super) fn answer(code: StatusCode, body: &Value) -> Answer {
+pub(super) fn json_response(code: StatusCode, body: &Value) -> ApiResponse {
     text(code, &body.to_string())
 }
 
-pub(super) fn code(code: StatusCode) -> Answer {
-    answer(
+pub(super) fn code(code: StatusCode) -> ApiResponse {
+    json_response(
         code,
         &json!({"kind": "Status", "code": code.as_u16(), "message": code.canonical_reason()}),
     )

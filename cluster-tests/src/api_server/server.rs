@@ -29,7 +29,7 @@ pub struct Server {
 pub(super) struct State {
     store: Mutex<Store>,
     pub(super) revision: watch::Sender<u64>,
-    is_away: watch::Sender<bool>,
+    is_down: watch::Sender<bool>,
 }
 
 /// By it a node in the namespace `weir` finds the API server at `address`.
@@ -63,7 +63,7 @@ impl Server {
         let state = Arc::new(State {
             store: Mutex::default(),
             revision: watch::Sender::new(0),
-            is_away: watch::Sender::new(false),
+            is_down: watch::Sender::new(false),
         });
         let server = Self { address, state };
         let this = server.clone();
@@ -87,18 +87,18 @@ impl Server {
     }
 
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
-        let mut is_away = self.state.is_away.subscribe();
-        if *is_away.borrow() {
+        let mut is_down = self.state.is_down.subscribe();
+        if *is_down.borrow() {
             return;
         }
-        let answer = service_fn(|request| {
+        let service = service_fn(|request| {
             let this = self.clone();
-            async move { Ok::<_, Infallible>(this.answer(request).await) }
+            async move { Ok::<_, Infallible>(this.handle(request).await) }
         });
-        let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), answer);
+        let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
         tokio::select! {
             // Also where it is back already.
-            _ = is_away.changed() => {}
+            _ = is_down.changed() => {}
             _ = connection => {}
         }
     }
@@ -108,19 +108,19 @@ impl Server {
     }
 
     /// Has watches look.
-    pub(super) fn announce(&self) {
+    pub(super) fn notify_watches(&self) {
         let revision = self.store().revision;
         self.state.revision.send_replace(revision);
     }
 
     /// Breaks all connections, and those that are made until it is back.
-    pub fn set_away(&self, is_away: bool) {
-        self.state.is_away.send_replace(is_away);
+    pub fn set_down(&self, is_down: bool) {
+        self.state.is_down.send_replace(is_down);
     }
 
     /// What goes wrong with objects of `kind` from now on.
     pub fn set_fault(&self, kind: &str, fault: impl Into<Option<Fault>>) {
-        let plural = resource::of(kind).plural.to_owned();
+        let plural = resource::by_kind(kind).plural.to_owned();
         let mut store = self.store();
         match fault.into() {
             Some(fault) => drop(store.faults.insert(plural, fault)),
@@ -143,10 +143,10 @@ impl Server {
     }
 
     /// How often a fault of `kind` did something so far.
-    pub fn fired(&self, kind: &str) -> usize {
+    pub fn fault_count(&self, kind: &str) -> usize {
         self.store()
-            .fired
-            .get(resource::of(kind).plural)
+            .fault_counts
+            .get(resource::by_kind(kind).plural)
             .copied()
             .unwrap_or_default()
     }
@@ -155,14 +155,14 @@ impl Server {
     pub fn compact(&self) {
         let mut store = self.store();
         store.revision += 1;
-        store.forgotten = store.revision;
+        store.compacted = store.revision;
         store.events.clear();
     }
 
     /// Puts an object there, as `kubectl apply` does.
-    pub fn put(&self, kind: &str, namespace: &str, name: &str, rest: Value) {
-        let resource = resource::of(kind);
-        let mut object = rest;
+    pub fn put(&self, kind: &str, namespace: &str, name: &str, fields: Value) {
+        let resource = resource::by_kind(kind);
+        let mut object = fields;
         object["apiVersion"] = match resource.group {
             "" => json!(resource.version),
             group => json!(format!("{group}/{}", resource.version)),
@@ -182,7 +182,7 @@ impl Server {
         };
         store.write(r#type, resource.plural, &name, object);
         drop(store);
-        self.announce();
+        self.notify_watches();
     }
 
     /// Makes the Gateway `web` and the Service `app` in the namespace `shop`.
@@ -202,14 +202,14 @@ impl Server {
 
     /// Removes an object.
     pub fn delete(&self, kind: &str, name: &Name) {
-        let plural = resource::of(kind).plural;
+        let plural = resource::by_kind(kind).plural;
         let mut store = self.store();
         let object = store.objects.get(&(plural.to_owned(), name.clone())).cloned();
         if let Some(object) = object {
             store.write("DELETED", plural, name, object);
         }
         drop(store);
-        self.announce();
+        self.notify_watches();
     }
 
     /// All objects of a resource.

@@ -11,23 +11,23 @@ use super::resource::Name;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Every request is answered with this code.
-    Code(u16),
+    Status(u16),
     /// As `Code(429)`, with the header field that says when to come back.
     Throttled,
     /// The kind is not known.
-    Unknown,
+    NotInstalled,
     /// The kind is not installed, and the role does not mention it.
-    UnknownAndForbidden,
+    Forbidden,
     /// The second page is gone, whenever it is asked for.
-    LostPages,
+    ExpiredPages,
     /// Each watch breaks off in the middle of its next line.
-    Cut,
+    TruncatedWatch,
     /// Each watch ends after its next line.
-    Short,
+    ShortWatch,
     /// Watches say nothing.
-    Silent,
+    SilentWatch,
     /// Just before a status is written, another changes the object.
-    Overtaken,
+    StatusConflict,
 }
 
 #[derive(Default)]
@@ -36,11 +36,11 @@ pub(super) struct Store {
     pub(super) objects: BTreeMap<(String, Name), Value>,
     pub(super) events: Vec<Event>,
     /// Events up to here are forgotten.
-    pub(super) forgotten: u64,
+    pub(super) compacted: u64,
     pub(super) pages: BTreeMap<String, (u64, Vec<Value>)>,
     pub(super) faults: BTreeMap<String, Fault>,
     /// How often the fault of a kind did something.
-    pub(super) fired: BTreeMap<String, usize>,
+    pub(super) fault_counts: BTreeMap<String, usize>,
     pub(super) calls: Vec<Call>,
     pub(super) write_fault: Option<u16>,
 }
@@ -94,7 +94,7 @@ impl Store {
         object
     }
 
-    pub(super) fn fire(&mut self, plural: &str) {
-        *self.fired.entry(plural.to_owned()).or_default() += 1;
+    pub(super) fn record_fault(&mut self, plural: &str) {
+        *self.fault_counts.entry(plural.to_owned()).or_default() += 1;
     }
 }

@@ -8,11 +8,11 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::api_server::Server;
-use crate::api_server::responses::{is_selected, line, shown};
+use crate::api_server::responses::{is_selected, line, representation};
 use crate::api_server::store::{Call, Fault};
 
 /// How often a watch says how far it is.
-const BOOKMARKS: Duration = Duration::from_millis(50);
+const BOOKMARK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// One watch.
 pub(super) struct Watch {
@@ -20,9 +20,9 @@ pub(super) struct Watch {
     pub(super) call: Call,
     pub(super) namespace: String,
     /// All up to here was told.
-    pub(super) from: u64,
+    pub(super) sent_revision: u64,
     /// Nothing up to here is still to be told.
-    pub(super) seen: u64,
+    pub(super) scanned_revision: u64,
     pub(super) revisions: watch::Receiver<u64>,
     /// What comes after a last line: the end, or the end of the connection.
     pub(super) end: Option<Option<&'static str>>,
@@ -36,11 +36,11 @@ impl Watch {
             }
             // What comes after this look is announced.
             self.revisions.borrow_and_update();
-            if let Some(line) = self.look(false) {
+            if let Some(line) = self.next_line(false) {
                 return Some(Ok(line));
             }
-            if timeout(BOOKMARKS, self.revisions.changed()).await.is_err()
-                && let Some(line) = self.look(true)
+            if timeout(BOOKMARK_INTERVAL, self.revisions.changed()).await.is_err()
+                && let Some(line) = self.next_line(true)
             {
                 return Some(Ok(line));
             }
@@ -48,46 +48,46 @@ impl Watch {
     }
 
     /// The next line. Where there is none, it may be a bookmark.
-    fn look(&mut self, with_bookmark: bool) -> Option<Bytes> {
+    fn next_line(&mut self, with_bookmark: bool) -> Option<Bytes> {
         let plural = &self.call.plural;
         let mut store = self.server.store();
         let fault = store.faults.get(plural).copied();
-        if fault == Some(Fault::Silent) {
-            store.fire(plural);
+        if fault == Some(Fault::SilentWatch) {
+            store.record_fault(plural);
             return None;
         }
-        if self.from < store.forgotten {
-            store.fire(plural);
+        if self.sent_revision < store.compacted {
+            store.record_fault(plural);
             self.end = Some(None);
             let status = json!({"kind": "Status", "code": 410, "reason": "Expired", "message": "too old resource version"});
             return Some(line("ERROR", &status));
         }
         // A watch of one kind among thousands of events of others looks at each once.
-        let seen = self.from.max(self.seen);
+        let seen = self.sent_revision.max(self.scanned_revision);
         let first = store.events.partition_point(|event| event.revision <= seen);
         let next = store.events[first..]
             .iter()
             .find(|event| event.plural == *plural && is_selected(&self.call, &self.namespace, &event.object));
         let Some(event) = next.cloned() else {
-            self.seen = store.revision;
+            self.scanned_revision = store.revision;
             if !with_bookmark {
                 return None;
             }
-            self.from = store.revision;
+            self.sent_revision = store.revision;
             let bookmark = json!({"metadata": {"resourceVersion": store.revision.to_string()}});
             return Some(line("BOOKMARK", &bookmark));
         };
-        self.from = event.revision;
-        let line = line(event.r#type, &shown(&self.call, &event.object));
+        self.sent_revision = event.revision;
+        let line = line(event.r#type, &representation(&self.call, &event.object));
         match fault {
-            Some(Fault::Cut) => {
-                store.fire(plural);
+            Some(Fault::TruncatedWatch) => {
+                store.record_fault(plural);
                 // By turns the answer ends as it should, and the connection breaks.
-                self.end = Some((store.fired[plural].is_multiple_of(2)).then_some("cut"));
+                self.end = Some((store.fault_counts[plural].is_multiple_of(2)).then_some("cut"));
                 Some(line.slice(..line.len() / 2))
             }
-            Some(Fault::Short) => {
-                store.fire(plural);
+            Some(Fault::ShortWatch) => {
+                store.record_fault(plural);
                 self.end = Some(None);
                 Some(line)
             }

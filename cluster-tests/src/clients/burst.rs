@@ -7,7 +7,7 @@ use hyper::StatusCode;
 use tokio::task::JoinSet;
 
 use super::keep_alive::Client;
-use crate::http_client::Answer;
+use crate::http_client::HttpResponse;
 
 /// Connections that are opened in advance, so that a burst costs no handshakes.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Burst {
     ///
     /// # Panics
     /// A response is missing, or is neither 200 nor 429.
-    pub async fn send(&mut self, identity: &str) -> Vec<(Answer, Duration)> {
+    pub async fn send(&mut self, identity: &str) -> Vec<(HttpResponse, Duration)> {
         self.run(|_| vec![identity.to_owned()]).await
     }
 
@@ -48,33 +48,33 @@ impl Burst {
         &mut self,
         requests: usize,
         identity: impl Fn(usize) -> String,
-    ) -> Vec<(Answer, Duration)> {
+    ) -> Vec<(HttpResponse, Duration)> {
         let connections = self.connections.len();
         self.run(|first| (first..requests).step_by(connections).map(&identity).collect())
             .await
     }
 
-    async fn run(&mut self, identities: impl Fn(usize) -> Vec<String>) -> Vec<(Answer, Duration)> {
+    async fn run(&mut self, identities: impl Fn(usize) -> Vec<String>) -> Vec<(HttpResponse, Duration)> {
         let mut tasks = JoinSet::new();
         for (number, (mut client, node)) in self.connections.drain(..).enumerate() {
             let identities = identities(number);
             tasks.spawn(async move {
-                let mut answers = Vec::new();
+                let mut responses = Vec::new();
                 for identity in identities {
                     client.set_identity(identity);
                     let sent = Instant::now();
-                    let answer = client.try_get(node).await.expect("every request gets a response");
+                    let response = client.try_get(node).await.expect("every request gets a response");
                     assert!(
-                        matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS),
-                        "{answer:?}"
+                        matches!(response.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS),
+                        "{response:?}"
                     );
-                    answers.push((answer, sent.elapsed()));
+                    responses.push((response, sent.elapsed()));
                 }
-                ((client, node), answers)
+                ((client, node), responses)
             });
         }
-        let (connections, answers): (Vec<_>, Vec<_>) = tasks.join_all().await.into_iter().unzip();
+        let (connections, responses): (Vec<_>, Vec<_>) = tasks.join_all().await.into_iter().unzip();
         self.connections = connections;
-        answers.concat()
+        responses.concat()
     }
 }

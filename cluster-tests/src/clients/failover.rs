@@ -11,13 +11,13 @@ use crate::http_client::fetch;
 use crate::{DEADLINE, Node, Upstream, wait_until};
 
 #[derive(Clone, Copy, Debug)]
-struct Address {
+struct NodeAddresses {
     listen: SocketAddr,
     admin: SocketAddr,
 }
 
-impl Address {
-    fn of(node: &Node) -> Self {
+impl NodeAddresses {
+    fn new(node: &Node) -> Self {
         Self {
             listen: node.listen(),
             admin: node.admin(),
@@ -28,40 +28,40 @@ impl Address {
 /// One client behind a balancer that asks a node whether it is ready before each request. Where the
 /// connection has gone it reconnects, elsewhere if need be, as RFC 9112, 9.3.1 lets it with a GET.
 #[derive(Debug)]
-pub struct Caller {
+pub struct FailoverClient {
     client: Client,
-    nodes: Vec<Address>,
-    turn: usize,
+    nodes: Vec<NodeAddresses>,
+    next_node: usize,
     /// By node and whether it was admitted.
-    answers: BTreeMap<(String, bool), u64>,
+    responses: BTreeMap<(String, bool), u64>,
     /// How often a node was not ready or its connection broke.
-    turned_away: u64,
+    failovers: u64,
 }
 
-impl Caller {
+impl FailoverClient {
     /// A client that is counted as `identity`, the only one that the limits of `nodes` know. Not all of them have to
     /// run yet.
     #[must_use]
     pub fn new(identity: &str, nodes: &[Node]) -> Self {
         Self {
             client: Client::new(identity),
-            nodes: nodes.iter().map(Address::of).collect(),
-            turn: 0,
-            answers: BTreeMap::new(),
-            turned_away: 0,
+            nodes: nodes.iter().map(NodeAddresses::new).collect(),
+            next_node: 0,
+            responses: BTreeMap::new(),
+            failovers: 0,
         }
     }
 
     /// How many requests each node answered, by whether it admitted them.
     #[must_use]
-    pub fn answers(&self) -> &BTreeMap<(String, bool), u64> {
-        &self.answers
+    pub fn responses(&self) -> &BTreeMap<(String, bool), u64> {
+        &self.responses
     }
 
     /// How often a node was not ready or its connection broke.
     #[must_use]
-    pub fn turned_away(&self) -> u64 {
-        self.turned_away
+    pub fn failovers(&self) -> u64 {
+        self.failovers
     }
 
     /// Calls as long as less than the allowance was admitted, until so many nodes have denied three times.
@@ -72,16 +72,16 @@ impl Caller {
     /// Nobody takes a request, some answer is neither 200 nor 429, or a request was admitted that was not answered.
     pub async fn call_until_denied(
         &mut self,
-        denying: usize,
+        denying_nodes: usize,
         upstream: &Upstream,
         mut allowance: watch::Receiver<u64>,
-        known: &watch::Sender<u64>,
+        replicated: &watch::Sender<u64>,
     ) {
         let denials = |caller: &Self| {
-            let denied = caller.answers.iter().filter(|((_, admitted), _)| !admitted);
+            let denied = caller.responses.iter().filter(|((_, admitted), _)| !admitted);
             denied.filter(|(_, count)| **count >= 3).count()
         };
-        while denials(self) < denying {
+        while denials(self) < denying_nodes {
             let admitted = self.admitted();
             let more = allowance.wait_for(|allowed| *allowed > admitted).await;
             drop(more.expect("the sender outlives the calls"));
@@ -91,32 +91,32 @@ impl Caller {
                 upstream.count(self.client.identity()),
                 "each was admitted once"
             );
-            self.all_know(self.admitted()).await;
-            known.send_replace(self.admitted());
+            self.await_replication(self.admitted()).await;
+            replicated.send_replace(self.admitted());
         }
     }
 
     /// One request, answered with 200 or 429 by a node that is ready.
     async fn call(&mut self) {
         for _ in 0..self.nodes.len() * 2 {
-            let node = self.nodes[self.turn % self.nodes.len()];
-            self.turn += 1;
+            let node = self.nodes[self.next_node % self.nodes.len()];
+            self.next_node += 1;
             if !is_ready(node.admin).await {
-                self.turned_away += 1;
+                self.failovers += 1;
                 continue;
             }
             match self.client.try_get(node.listen).await {
-                Ok(answer) => {
-                    let id = answer.node().expect("nodes name themselves").to_owned();
-                    let admitted = match answer.status {
+                Ok(response) => {
+                    let id = response.node().expect("nodes name themselves").to_owned();
+                    let admitted = match response.status {
                         StatusCode::OK => true,
                         StatusCode::TOO_MANY_REQUESTS => false,
                         other => panic!("node {id} answered {other}"),
                     };
-                    *self.answers.entry((id, admitted)).or_default() += 1;
+                    *self.responses.entry((id, admitted)).or_default() += 1;
                     return;
                 }
-                Err(_) => self.turned_away += 1,
+                Err(_) => self.failovers += 1,
             }
         }
         panic!("no node took the request");
@@ -125,11 +125,11 @@ impl Caller {
     /// How many were admitted.
     #[must_use]
     pub fn admitted(&self) -> u64 {
-        let admitted = self.answers.iter().filter(|((_, admitted), _)| *admitted);
+        let admitted = self.responses.iter().filter(|((_, admitted), _)| *admitted);
         admitted.map(|(_, count)| count).sum()
     }
 
-    async fn all_know(&self, admitted: u64) {
+    async fn await_replication(&self, admitted: u64) {
         for node in &self.nodes {
             wait_until(
                 "a node that takes requests knows them all",
@@ -139,9 +139,9 @@ impl Caller {
                         return Ok(());
                     }
                     // Gone between two questions: the next look will tell.
-                    match total(node.admin).await? {
-                        total if total == admitted => Ok(()),
-                        total => Err(format!("{} knows {total} of {admitted}", node.admin)),
+                    match total_hits(node.admin).await? {
+                        total_hits if total_hits == admitted => Ok(()),
+                        total_hits => Err(format!("{} knows {total_hits} of {admitted}", node.admin)),
                     }
                 },
             )
@@ -152,17 +152,17 @@ impl Caller {
 
 /// Whether the node whose admin API is at `admin` takes requests.
 pub async fn is_ready(admin: SocketAddr) -> bool {
-    let answer = fetch(admin, "/readyz").await;
-    answer.is_ok_and(|answer| answer.status == StatusCode::OK)
+    let response = fetch(admin, "/readyz").await;
+    response.is_ok_and(|response| response.status == StatusCode::OK)
 }
 
 /// The hits of the only client that a node knows of.
 ///
 /// # Errors
 /// Its admin API does not answer.
-pub async fn total(admin: SocketAddr) -> Result<u64, String> {
-    let answer = fetch(admin, "/v1/limits?limit=1").await;
-    let body = answer.map_err(|error| format!("{error:#}"))?.body;
+pub async fn total_hits(admin: SocketAddr) -> Result<u64, String> {
+    let response = fetch(admin, "/v1/limits?limit=1").await;
+    let body = response.map_err(|error| format!("{error:#}"))?.body;
     let limits: serde_json::Value = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
     Ok(limits["limits"][0]["total"].as_u64().unwrap_or(0))
 }

@@ -11,7 +11,7 @@ use super::tally::Tally;
 use crate::host::clock::Window;
 
 /// What is left of its window when a client stops, in milliseconds: its last request is then counted in it.
-const MARGIN: u64 = 250;
+const END_MARGIN_MS: u64 = 250;
 
 /// Requests of one identity over many connections, all within one window.
 #[derive(Clone, Debug)]
@@ -86,22 +86,22 @@ async fn send(
     let mut tally = Tally::default();
     // Who cannot connect yet does so with the first request.
     let _ = client.connect(address).await;
-    window.starts().await;
-    let mut due = Instant::now();
+    window.await_start().await;
+    let mut send_at = Instant::now();
     for _ in 0..requests {
-        if window.left() <= MARGIN {
+        if window.remaining_ms() <= END_MARGIN_MS {
             break;
         }
         match client.try_get(address).await {
-            Ok(answer) => tally.record(&answer),
+            Ok(response) => tally.record(&response),
             // Nobody listens there for now: no reason to spin.
             Err(_) => {
                 tally.record_unanswered();
-                due += Duration::from_millis(20);
+                send_at += Duration::from_millis(20);
             }
         }
-        due = (due + pause).max(Instant::now());
-        sleep_until(due).await;
+        send_at = (send_at + pause).max(Instant::now());
+        sleep_until(send_at).await;
     }
     tally
 }

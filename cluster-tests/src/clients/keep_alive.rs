@@ -11,7 +11,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::HOST;
 
 use super::tally::Tally;
-use crate::http_client::{Answer, CLIENT_HEADER, TIMEOUT, connect, read};
+use crate::http_client::{HttpResponse, CLIENT_HEADER, TIMEOUT, connect, read};
 use crate::{Cluster, Node};
 
 /// One client with its own identity. It keeps one connection to each node and sends one request at a
@@ -47,7 +47,7 @@ impl Client {
     ///
     /// # Panics
     /// No answer came; a 429 or 502 is an answer.
-    pub async fn get(&mut self, node: &Node) -> Answer {
+    pub async fn get(&mut self, node: &Node) -> HttpResponse {
         self.try_get(node.listen()).await.unwrap_or_else(|error| {
             panic!(
                 "client {} got no answer from node {}: {error:#}",
@@ -63,8 +63,8 @@ impl Client {
     /// Some request got no answer.
     pub async fn round_robin(&mut self, nodes: &[Node], count: usize) -> Tally {
         let mut tally = Tally::default();
-        for turn in 0..count {
-            tally.record(&self.get(&nodes[turn % nodes.len()]).await);
+        for index in 0..count {
+            tally.record(&self.get(&nodes[index % nodes.len()]).await);
         }
         tally
     }
@@ -74,11 +74,11 @@ impl Client {
     ///
     /// # Panics
     /// Some request got no answer, or some node did not hear of it.
-    pub async fn patient_round_robin(&mut self, cluster: &Cluster, nodes: &[Node], count: usize) -> Tally {
+    pub async fn synced_round_robin(&mut self, cluster: &Cluster, nodes: &[Node], count: usize) -> Tally {
         let mut tally = Tally::default();
-        for turn in 0..count {
-            tally.record(&self.get(&nodes[turn % nodes.len()]).await);
-            cluster.settled(&self.identity).await;
+        for index in 0..count {
+            tally.record(&self.get(&nodes[index % nodes.len()]).await);
+            cluster.await_count(&self.identity).await;
         }
         tally
     }
@@ -88,7 +88,7 @@ impl Client {
     ///
     /// # Errors
     /// The connection was refused, or broke before the whole answer was read.
-    pub async fn try_get(&mut self, address: SocketAddr) -> anyhow::Result<Answer> {
+    pub async fn try_get(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
         tokio::time::timeout(TIMEOUT, self.exchange(address))
             .await
             .unwrap_or_else(|_| Err(anyhow!("no answer within {TIMEOUT:?}")))
@@ -104,22 +104,22 @@ impl Client {
         Ok(())
     }
 
-    async fn exchange(&mut self, address: SocketAddr) -> anyhow::Result<Answer> {
+    async fn exchange(&mut self, address: SocketAddr) -> anyhow::Result<HttpResponse> {
         let request = Request::get("/")
             .header(HOST, "app.example")
             .header(CLIENT_HEADER, &self.identity)
             .body(Empty::new())?;
         let mut sender = self.connection(address).await?;
-        let answer = read(sender.send_request(request).await.context("sending")?).await?;
+        let response = read(sender.send_request(request).await.context("sending")?).await?;
         self.connections.insert(address, sender);
-        Ok(answer)
+        Ok(response)
     }
 
     async fn connection(&mut self, address: SocketAddr) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
-        if let Some(mut kept) = self.connections.remove(&address)
-            && kept.ready().await.is_ok()
+        if let Some(mut idle) = self.connections.remove(&address)
+            && idle.ready().await.is_ok()
         {
-            return Ok(kept);
+            return Ok(idle);
         }
         connect(address).await
     }

@@ -30,7 +30,7 @@ pub struct Service {
 #[derive(Debug)]
 pub struct Endpoints {
     all: Vec<Endpoint>,
-    turn: AtomicUsize,
+    next_index: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl Endpoints {
         };
         Arc::new(Self {
             all: addresses.iter().map(endpoint).collect(),
-            turn: AtomicUsize::new(0),
+            next_index: AtomicUsize::new(0),
         })
     }
 }
@@ -59,7 +59,7 @@ impl Endpoints {
 impl Service {
     /// A service in front of `nodes`. Those that were started are ready.
     #[must_use]
-    pub fn of(nodes: &[Node]) -> Self {
+    pub fn new(nodes: &[Node]) -> Self {
         let endpoint = |node: &Node| Endpoint {
             listen: node.listen(),
             admin: node.admin(),
@@ -67,7 +67,7 @@ impl Service {
         };
         let endpoints = Arc::new(Endpoints {
             all: nodes.iter().map(endpoint).collect(),
-            turn: AtomicUsize::new(0),
+            next_index: AtomicUsize::new(0),
         });
         let mut probes = JoinSet::new();
         for index in 0..nodes.len() {
@@ -90,7 +90,7 @@ impl Service {
     ///
     /// # Panics
     /// That takes longer than [`DEADLINE`].
-    pub async fn settles(&self, index: usize, is_endpoint: bool) {
+    pub async fn await_readiness(&self, index: usize, is_endpoint: bool) {
         let what = format!("node {index} is an endpoint: {is_endpoint}");
         wait_until(&what, DEADLINE, async || {
             match self.endpoints.all[index].is_ready.load(Relaxed) == is_endpoint {
@@ -109,8 +109,8 @@ impl Endpoints {
     /// There is none.
     #[must_use]
     pub fn next(&self) -> SocketAddr {
-        let turn = self.turn.fetch_add(1, Relaxed);
-        let from = (0..self.all.len()).map(|step| &self.all[(turn + step) % self.all.len()]);
+        let start = self.next_index.fetch_add(1, Relaxed);
+        let from = (0..self.all.len()).map(|step| &self.all[(start + step) % self.all.len()]);
         let mut ready = from.filter(|endpoint| endpoint.is_ready.load(Relaxed));
         ready.next().expect("some node is ready").listen
     }
@@ -120,7 +120,7 @@ impl Endpoint {
     async fn probe(&self) {
         loop {
             match fetch(self.admin, "/readyz").await {
-                Ok(answer) => self.is_ready.store(answer.status == StatusCode::OK, Relaxed),
+                Ok(response) => self.is_ready.store(response.status == StatusCode::OK, Relaxed),
                 Err(error) if is_refused(&error) => self.is_ready.store(false, Relaxed),
                 // A node hangs up on who connects and does not ask within a second. Where the test is that late, it has
                 // learnt nothing about the node.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use tokio::time::timeout;
 
-use super::raw_connection::{Connection, WEBSOCKET};
+use super::raw_connection::{RawConnection, WEBSOCKET};
 use crate::DEADLINE;
 
 /// The keys of a rule for [`ban`]. It denies a request without a cost only by a ban, so [`is_banned`] cannot cause one.
@@ -35,9 +35,9 @@ pub async fn request(
     route: &str,
     identity: &str,
     headers: &str,
-) -> Result<(u16, Connection), String> {
+) -> Result<(u16, RawConnection), String> {
     let exchange = async {
-        let mut connection = Connection::open(node).await?;
+        let mut connection = RawConnection::open(node).await?;
         Ok((connection.get(route, identity, headers).await?, connection))
     };
     let result: std::io::Result<_> = timeout(DEADLINE, exchange)
@@ -55,7 +55,7 @@ pub async fn take_slots(
     route: &str,
     identity: &str,
     attempts: usize,
-) -> Result<Vec<Connection>, String> {
+) -> Result<Vec<RawConnection>, String> {
     let mut sockets = Vec::new();
     for &node in nodes.iter().cycle().take(attempts) {
         match request(node, route, identity, WEBSOCKET).await? {
@@ -76,7 +76,7 @@ pub async fn take_exactly(
     route: &str,
     identity: &str,
     expected: usize,
-) -> Result<Vec<Connection>, String> {
+) -> Result<Vec<RawConnection>, String> {
     let sockets = take_slots(nodes, route, identity, expected + nodes.len()).await?;
     if sockets.len() == expected {
         Ok(sockets)

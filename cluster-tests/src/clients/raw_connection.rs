@@ -13,9 +13,9 @@ pub const WEBSOCKET: &str = "connection: upgrade\r\nupgrade: websocket\r\n";
 
 /// See the module. Dropping it disconnects.
 #[derive(Debug)]
-pub struct Connection(BufReader<TcpStream>);
+pub struct RawConnection(BufReader<TcpStream>);
 
-impl Connection {
+impl RawConnection {
     /// Connects to `address`.
     ///
     /// # Errors
@@ -58,7 +58,7 @@ impl Connection {
     /// Sends a request and returns the status of its response.
     ///
     /// # Errors
-    /// See [`Connection::status`].
+    /// See [`RawConnection::status`].
     pub async fn get(&mut self, route: &str, identity: &str, headers: &str) -> io::Result<u16> {
         self.send(route, identity, headers).await?;
         self.status().await

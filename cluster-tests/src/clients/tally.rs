@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 
-use crate::http_client::Answer;
+use crate::http_client::HttpResponse;
 
 /// How the requests of one window ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Count {
+pub struct WindowCount {
     /// Requests that passed.
     pub admitted: u64,
     /// Requests that were denied with 429.
@@ -21,8 +21,8 @@ pub struct Count {
 /// What one client saw.
 #[derive(Clone, Debug, Default)]
 pub struct Tally {
-    windows: BTreeMap<u64, Count>,
-    other: Vec<StatusCode>,
+    windows: BTreeMap<u64, WindowCount>,
+    unexpected: Vec<StatusCode>,
     unanswered: u64,
 }
 
@@ -31,14 +31,14 @@ impl Tally {
     ///
     /// # Panics
     /// The answer is a 200 or 429 that names no window: the node runs without `--debug-headers`.
-    pub fn record(&mut self, answer: &Answer) {
-        if !matches!(answer.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
-            self.other.push(answer.status);
+    pub fn record(&mut self, response: &HttpResponse) {
+        if !matches!(response.status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
+            self.unexpected.push(response.status);
             return;
         }
-        let window = answer.window().expect("a limited response names its window");
+        let window = response.window().expect("a limited response names its window");
         let count = self.windows.entry(window).or_default();
-        if answer.status == StatusCode::OK {
+        if response.status == StatusCode::OK {
             count.admitted += 1;
         } else {
             count.denied += 1;
@@ -56,13 +56,13 @@ impl Tally {
             let sum = self.windows.entry(window).or_default();
             *sum = [*sum, count].into_iter().sum();
         }
-        self.other.extend(other.other);
+        self.unexpected.extend(other.unexpected);
         self.unanswered += other.unanswered;
     }
 
     /// The counts by window: its start in Unix milliseconds.
     #[must_use]
-    pub fn windows(&self) -> &BTreeMap<u64, Count> {
+    pub fn windows(&self) -> &BTreeMap<u64, WindowCount> {
         &self.windows
     }
 
@@ -74,8 +74,8 @@ impl Tally {
 
     /// Answers that were neither 200 nor 429.
     #[must_use]
-    pub fn other(&self) -> &[StatusCode] {
-        &self.other
+    pub fn unexpected(&self) -> &[StatusCode] {
+        &self.unexpected
     }
 
     /// Requests that passed, in the one window of this tally.
@@ -84,7 +84,7 @@ impl Tally {
     /// The tally spans windows or holds other statuses than 200 and 429, so the figure would mislead.
     #[must_use]
     pub fn admitted(&self) -> u64 {
-        self.only().admitted
+        self.single_window().admitted
     }
 
     /// Requests that were denied, in the one window of this tally.
@@ -93,11 +93,11 @@ impl Tally {
     /// See [`Tally::admitted`].
     #[must_use]
     pub fn denied(&self) -> u64 {
-        self.only().denied
+        self.single_window().denied
     }
 
-    fn only(&self) -> Count {
-        assert!(self.other.is_empty(), "unexpected statuses: {:?}", self.other);
+    fn single_window(&self) -> WindowCount {
+        assert!(self.unexpected.is_empty(), "unexpected statuses: {:?}", self.unexpected);
         assert_eq!(
             self.windows.len(),
             1,
@@ -108,7 +108,7 @@ impl Tally {
     }
 }
 
-impl std::iter::Sum for Count {
+impl std::iter::Sum for WindowCount {
     fn sum<I: Iterator<Item = Self>>(counts: I) -> Self {
         counts.fold(Self::default(), |sum, count| Self {
             admitted: sum.admitted + count.admitted,

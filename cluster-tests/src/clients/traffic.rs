@@ -24,11 +24,11 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Longest wait for an answer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// How often one request may find that its connection takes none any more.
-const CONNECTIONS_MAX: usize = 10;
+const ATTEMPTS_MAX: usize = 10;
 
 /// How a client connects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum ClientKind {
     /// HTTP/1.1, one connection for as long as it is open.
     KeepAlive,
     /// HTTP/1.1, a connection for each request.
@@ -37,20 +37,20 @@ pub enum Kind {
     Http2,
 }
 
-impl Kind {
+impl ClientKind {
     /// All of them.
     pub const ALL: [Self; 3] = [Self::KeepAlive, Self::NewConnection, Self::Http2];
 }
 
 /// What clients have seen.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub struct ClientStats {
     answered: AtomicU64,
     connections: AtomicU64,
     unsent: AtomicU64,
 }
 
-impl Seen {
+impl ClientStats {
     /// Requests answered with 200.
     #[must_use]
     pub fn answered(&self) -> u64 {
@@ -75,9 +75,9 @@ impl Seen {
 #[derive(Debug)]
 pub struct Traffic {
     clients: JoinSet<anyhow::Result<()>>,
-    is_over: Arc<AtomicBool>,
+    is_stopped: Arc<AtomicBool>,
     /// By kind.
-    seen: [Arc<Seen>; Kind::ALL.len()],
+    stats: [Arc<ClientStats>; ClientKind::ALL.len()],
 }
 
 impl Traffic {
@@ -86,21 +86,21 @@ impl Traffic {
 
     /// Starts as many clients of each kind.
     #[must_use]
-    pub fn start(of_each: usize, endpoints: &Arc<Endpoints>) -> Self {
+    pub fn start(per_kind: usize, endpoints: &Arc<Endpoints>) -> Self {
         let mut traffic = Self {
             clients: JoinSet::new(),
-            is_over: Arc::default(),
-            seen: Default::default(),
+            is_stopped: Arc::default(),
+            stats: Default::default(),
         };
-        for (kind, seen) in Kind::ALL.into_iter().zip(&traffic.seen) {
-            for _ in 0..of_each {
+        for (kind, stats) in ClientKind::ALL.into_iter().zip(&traffic.stats) {
+            for _ in 0..per_kind {
                 let client = Client {
                     kind,
                     endpoints: Arc::clone(endpoints),
-                    seen: Arc::clone(seen),
-                    kept: None,
+                    stats: Arc::clone(stats),
+                    idle: None,
                 };
-                traffic.clients.spawn(client.run(Arc::clone(&traffic.is_over)));
+                traffic.clients.spawn(client.run(Arc::clone(&traffic.is_stopped)));
             }
         }
         traffic
@@ -109,14 +109,14 @@ impl Traffic {
     /// How many requests were answered so far.
     #[must_use]
     pub fn answered(&self) -> u64 {
-        self.seen.iter().map(|seen| seen.answered()).sum()
+        self.stats.iter().map(|stats| stats.answered()).sum()
     }
 
     /// Panics if a request has failed.
     ///
     /// # Panics
     /// One has.
-    pub fn is_well(&mut self) {
+    pub fn assert_no_failure(&mut self) {
         if let Some(ended) = self.clients.try_join_next() {
             panic!("a client has ended: {ended:?}");
         }
@@ -126,10 +126,10 @@ impl Traffic {
     ///
     /// # Panics
     /// One failed.
-    pub async fn goes_on(&mut self, requests: u64) {
+    pub async fn await_more(&mut self, requests: u64) {
         let enough = self.answered() + requests;
         while self.answered() < enough {
-            self.is_well();
+            self.assert_no_failure();
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -138,9 +138,9 @@ impl Traffic {
     ///
     /// # Panics
     /// One failed.
-    pub async fn amounts_to(&mut self, of_each: u64) {
-        while self.seen.iter().any(|seen| seen.answered() < of_each) {
-            self.is_well();
+    pub async fn await_total(&mut self, per_kind: u64) {
+        while self.stats.iter().any(|stats| stats.answered() < per_kind) {
+            self.assert_no_failure();
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -149,13 +149,13 @@ impl Traffic {
     ///
     /// # Panics
     /// One has.
-    pub async fn stop(mut self) -> Vec<(Kind, Arc<Seen>)> {
-        self.is_over.store(true, Relaxed);
+    pub async fn stop(mut self) -> Vec<(ClientKind, Arc<ClientStats>)> {
+        self.is_stopped.store(true, Relaxed);
         while let Some(client) = self.clients.join_next().await {
             let outcome = client.expect("a client does not panic");
             outcome.expect("no request failed");
         }
-        Kind::ALL.into_iter().zip(self.seen).collect()
+        ClientKind::ALL.into_iter().zip(self.stats).collect()
     }
 }
 
@@ -165,12 +165,12 @@ enum Connection {
 }
 
 impl Connection {
-    async fn open(kind: Kind, address: SocketAddr) -> anyhow::Result<Self> {
+    async fn open(kind: ClientKind, address: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect(address).await.context("connecting")?;
         stream.set_nodelay(true)?;
         let io = TokioIo::new(stream);
         // Both tasks end with the sender or the server.
-        Ok(if kind == Kind::Http2 {
+        Ok(if kind == ClientKind::Http2 {
             let (sender, connection) = http2::handshake(TokioExecutor::new(), io).await?;
             tokio::spawn(connection);
             Self::Http2(sender)
@@ -188,7 +188,7 @@ impl Connection {
         }
     }
 
-    async fn send(&mut self, request: Asked) -> Result<Response<Incoming>, TrySendError<Asked>> {
+    async fn send(&mut self, request: EmptyRequest) -> Result<Response<Incoming>, TrySendError<EmptyRequest>> {
         match self {
             Self::Http1(sender) => sender.try_send_request(request).await,
             Self::Http2(sender) => sender.try_send_request(request).await,
@@ -196,24 +196,24 @@ impl Connection {
     }
 }
 
-type Asked = Request<Empty<Bytes>>;
+type EmptyRequest = Request<Empty<Bytes>>;
 
 struct Client {
-    kind: Kind,
+    kind: ClientKind,
     endpoints: Arc<Endpoints>,
-    seen: Arc<Seen>,
-    kept: Option<Connection>,
+    stats: Arc<ClientStats>,
+    idle: Option<Connection>,
 }
 
 impl Client {
-    async fn run(mut self, is_over: Arc<AtomicBool>) -> anyhow::Result<()> {
-        while !is_over.load(Relaxed) {
+    async fn run(mut self, is_stopped: Arc<AtomicBool>) -> anyhow::Result<()> {
+        while !is_stopped.load(Relaxed) {
             let exchange = tokio::time::timeout(TIMEOUT, self.exchange()).await;
             exchange
                 .context("no answer in time")
                 .flatten()
                 .with_context(|| format!("{:?}", self.kind))?;
-            self.seen.answered.fetch_add(1, Relaxed);
+            self.stats.answered.fetch_add(1, Relaxed);
             tokio::time::sleep(PAUSE).await;
         }
         Ok(())
@@ -225,13 +225,13 @@ impl Client {
             .header(CLIENT_HEADER, Traffic::IDENTITY)
             .header("host", "app.example")
             .body(Empty::new())?;
-        for _ in 0..CONNECTIONS_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let mut connection = self.connection().await?;
             let response = match connection.send(request).await {
                 Ok(response) => response,
                 Err(mut error) => match error.take_message() {
                     Some(unsent) => {
-                        self.seen.unsent.fetch_add(1, Relaxed);
+                        self.stats.unsent.fetch_add(1, Relaxed);
                         request = unsent;
                         continue;
                     }
@@ -243,21 +243,21 @@ impl Client {
             if status != StatusCode::OK {
                 bail!("{status}: {}", String::from_utf8_lossy(&body.to_bytes()));
             }
-            if self.kind != Kind::NewConnection {
-                self.kept = Some(connection);
+            if self.kind != ClientKind::NewConnection {
+                self.idle = Some(connection);
             }
             return Ok(());
         }
-        bail!("{CONNECTIONS_MAX} connections took no request")
+        bail!("{ATTEMPTS_MAX} connections took no request")
     }
 
     async fn connection(&mut self) -> anyhow::Result<Connection> {
-        if let Some(mut kept) = self.kept.take()
-            && kept.is_open().await
+        if let Some(mut idle) = self.idle.take()
+            && idle.is_open().await
         {
-            return Ok(kept);
+            return Ok(idle);
         }
-        self.seen.connections.fetch_add(1, Relaxed);
+        self.stats.connections.fetch_add(1, Relaxed);
         Connection::open(self.kind, self.endpoints.next()).await
     }
 }

@@ -34,12 +34,12 @@ pub fn cluster(limit: u64, length: Duration) -> ClusterBuilder {
 /// More than `limit` were admitted in some window, some answer was neither 200 nor 429, or the upstream received
 /// other requests than the clients know of.
 #[must_use]
-pub fn judge(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64, window: Window) -> u64 {
+pub fn check_tally(cluster: &Cluster, identity: &str, tally: &Tally, limit: u64, window: Window) -> u64 {
     println!("{identity}: {tally:?}");
     assert!(
-        tally.other().is_empty(),
+        tally.unexpected().is_empty(),
         "unexpected statuses: {:?}",
-        tally.other()
+        tally.unexpected()
     );
     for (start, count) in tally.windows() {
         assert!(

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 
-use crate::gossip::proxy::Wire;
+use crate::gossip::proxy::GossipProxy;
 use crate::host::network::Network;
 use crate::http_client::CLIENT_HEADER;
 use crate::{Cluster, Node, Upstream};
@@ -16,7 +16,7 @@ pub(crate) const CONFIG_FILE: &str = "weir.yaml";
 /// Where hosts have their disks, in the cluster's directory.
 const DISK: &str = "disk";
 /// What stands for that folder in a configuration.
-pub const DISK_PLACE: &str = "DISK";
+pub const DISK_MARKER: &str = "DISK";
 
 /// Kong's file, in the cluster's directory.
 const KONG_FILE: &str = "kong.yml";
@@ -35,10 +35,10 @@ pub struct ClusterBuilder {
     /// What the configuration file of every node says.
     config: String,
     /// It says where clients connect.
-    listens_by_file: bool,
+    has_config_listener: bool,
     /// What Kong's file says, which every node runs instead of an upstream and a limit.
     kong: Option<String>,
-    wire: Option<u64>,
+    proxy_seed: Option<u64>,
     hosts: usize,
     /// Bytes of the disk of each host, if it has one.
     disks: Option<usize>,
@@ -57,9 +57,9 @@ impl ClusterBuilder {
             limit: Some(format!("{limit}/year")),
             args: Vec::new(),
             config: String::new(),
-            listens_by_file: false,
+            has_config_listener: false,
             kong: None,
-            wire: None,
+            proxy_seed: None,
             hosts: 0,
             disks: None,
             environments: HashMap::new(),
@@ -81,12 +81,12 @@ impl ClusterBuilder {
     }
 
     /// The further flags.
-    pub(crate) fn further_args(&self) -> Vec<String> {
+    pub(crate) fn extra_args(&self) -> Vec<String> {
         self.args.clone()
     }
 
     /// These further flags in place of those given before.
-    pub(crate) fn only_args(self, args: Vec<String>) -> Self {
+    pub(crate) fn replace_args(self, args: Vec<String>) -> Self {
         Self { args, ..self }
     }
 
@@ -136,9 +136,9 @@ impl ClusterBuilder {
 
     /// Leaves it to the configuration file where clients connect: for one node.
     #[must_use]
-    pub fn listening_by_file(self) -> Self {
+    pub fn listen_from_config(self) -> Self {
         Self {
-            listens_by_file: true,
+            has_config_listener: true,
             ..self
         }
     }
@@ -151,7 +151,7 @@ impl ClusterBuilder {
     }
 
     /// Gives every host a disk of so many bytes: see [`Host::disk`](crate::host::network::Host::disk). A configuration names its folder by
-    /// [`DISK_PLACE`].
+    /// [`DISK_MARKER`].
     #[must_use]
     pub fn disks(self, bytes: usize) -> Self {
         let disks = Some(bytes);
@@ -172,11 +172,11 @@ impl ClusterBuilder {
         self
     }
 
-    /// Puts a [`Wire`] between the nodes, whose choices follow from `seed`.
+    /// Puts a [`GossipProxy`] between the nodes, whose choices follow from `seed`.
     #[must_use]
-    pub fn wired(self, seed: u64) -> Self {
+    pub fn with_proxy(self, seed: u64) -> Self {
         Self {
-            wire: Some(seed),
+            proxy_seed: Some(seed),
             ..self
         }
     }
@@ -187,7 +187,7 @@ impl ClusterBuilder {
     /// They do not within [`DEADLINE`](crate::DEADLINE).
     pub async fn start(self) -> Cluster {
         let mut cluster = self.launch().await;
-        cluster.formed().await;
+        cluster.await_formed().await;
         cluster
     }
 
@@ -198,7 +198,7 @@ impl ClusterBuilder {
     pub async fn launch(self) -> Cluster {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let disk = directory.path().join(DISK);
-        let config = self.config.replace(DISK_PLACE, &disk.display().to_string());
+        let config = self.config.replace(DISK_MARKER, &disk.display().to_string());
         fs::write(directory.path().join(CONFIG_FILE), config).expect("the temporary directory is writable");
         let mut network = (self.hosts > 0).then(|| Network::with_hosts(self.hosts));
         if let (Some(network), Some(bytes)) = (&mut network, self.disks) {
@@ -212,15 +212,15 @@ impl ClusterBuilder {
         if let Some(yaml) = &self.kong {
             Self::write_kong(yaml, directory.path(), &upstream);
         }
-        let stands_at = upstream.address().ip();
-        let mut wire = self.wire.map(|seed| Wire::at(stands_at, seed));
+        let proxy_ip = upstream.address().ip();
+        let mut proxy = self.proxy_seed.map(|seed| GossipProxy::at(proxy_ip, seed));
         let nodes: Vec<Node> = (0..self.nodes)
             .map(|index| {
                 self.node(
                     index,
                     directory.path(),
                     &upstream,
-                    wire.as_mut(),
+                    proxy.as_mut(),
                     network.as_ref(),
                 )
             })
@@ -232,7 +232,7 @@ impl ClusterBuilder {
                 .map(|node| node.with_args(seeds.clone()))
                 .collect(),
             upstream,
-            wire,
+            proxy,
             builder: self,
             directory,
             network,
@@ -248,7 +248,7 @@ impl ClusterBuilder {
         index: usize,
         directory: &Path,
         upstream: &Upstream,
-        wire: Option<&mut Wire>,
+        proxy: Option<&mut GossipProxy>,
         network: Option<&Network>,
     ) -> Node {
         // "a" to "z", then "za" to "zz" and so on, which sort in the same order.
@@ -258,12 +258,12 @@ impl ClusterBuilder {
         if let Some(network) = network {
             node = node.on_host(network.host(index));
         }
-        if self.listens_by_file {
-            node = node.listening_by_file();
+        if self.has_config_listener {
+            node = node.listen_from_config();
         }
-        if let Some(wire) = wire {
-            let advertised = wire.connect(node.gossip());
-            node = node.advertising(advertised);
+        if let Some(proxy) = proxy {
+            let advertised = proxy.connect(node.gossip());
+            node = node.with_advertised(advertised);
         }
         if let Some(variables) = self.environments.get(&index) {
             node.set_environment(variables.clone());

@@ -11,10 +11,10 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::cluster::builder::{self, ClusterBuilder, seeds};
-use crate::gossip::proxy::Wire;
+use crate::gossip::proxy::GossipProxy;
 use crate::host::clock::Window;
 use crate::host::network::Network;
-use crate::wait::POLL;
+use crate::wait::POLL_INTERVAL;
 use crate::{DEADLINE, Node, Upstream, wait_until};
 
 /// A running cluster. Dropping it kills every process; after a failure it prints their logs.
@@ -24,7 +24,7 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// What they forward to.
     pub upstream: Upstream,
-    pub(crate) wire: Option<Wire>,
+    pub(crate) proxy: Option<GossipProxy>,
     pub(crate) builder: ClusterBuilder,
     pub(crate) directory: TempDir,
     pub(crate) network: Option<Network>,
@@ -73,10 +73,10 @@ impl Cluster {
     /// What is between the nodes.
     ///
     /// # Panics
-    /// The builder was not told to put a wire there: see [`ClusterBuilder::wired`].
+    /// The builder was not told to put a wire there: see [`ClusterBuilder::with_proxy`].
     #[must_use]
-    pub fn wire(&self) -> &Wire {
-        self.wire.as_ref().expect("a wired cluster")
+    pub fn proxy(&self) -> &GossipProxy {
+        self.proxy.as_ref().expect("a wired cluster")
     }
 
     /// Has the configuration file of every node say `yaml` from now on.
@@ -85,8 +85,8 @@ impl Cluster {
     /// The cluster was started without one, or its directory is not writable.
     pub fn configure(&self, yaml: &str) {
         let file = self.directory.path().join(builder::CONFIG_FILE);
-        let former = std::fs::read(&file).expect("the file can be read");
-        assert!(!former.is_empty(), "the nodes have no configuration file");
+        let previous = std::fs::read(&file).expect("the file can be read");
+        assert!(!previous.is_empty(), "the nodes have no configuration file");
         std::fs::write(file, yaml).expect("the directory is writable");
     }
 
@@ -101,8 +101,8 @@ impl Cluster {
     /// # Panics
     /// It cannot be started.
     pub fn join(&mut self) -> &mut Node {
-        let args = self.builder.further_args();
-        self.join_instead(args)
+        let args = self.builder.extra_args();
+        self.start_node(args)
     }
 
     /// Starts one more node that calls the others with `args` in place of what [`ClusterBuilder::args`]
@@ -111,14 +111,14 @@ impl Cluster {
     /// # Panics
     /// It cannot be started.
     pub fn join_with(&mut self, args: &[&str]) -> &mut Node {
-        self.join_instead(args.iter().map(|&arg| arg.to_owned()).collect())
+        self.start_node(args.iter().map(|&arg| arg.to_owned()).collect())
     }
 
     /// Waits until every node that was not stopped knows all that was admitted to `identity`.
     ///
     /// # Panics
     /// That takes longer than [`DEADLINE`].
-    pub async fn settled(&self, identity: &str) {
+    pub async fn await_count(&self, identity: &str) {
         let admitted = self.upstream.count(identity);
         let what = format!("every node knows the {admitted} hits of {identity}");
         wait_until(&what, DEADLINE, async || {
@@ -157,12 +157,12 @@ impl Cluster {
     /// # Panics
     /// Some node has none for so long; the message says what keeps it.
     pub async fn shared_window(&self, length: Duration, windows: usize) -> Window {
-        let mut window = Window::in_progress(length);
+        let mut window = Window::current(length);
         let mut missing = Vec::new();
         for _ in 0..=windows {
             window = window.next();
-            window.starts().await;
-            missing = self.without_share(window).await;
+            window.await_start().await;
+            missing = self.missing_shares(window).await;
             if missing.is_empty() {
                 return window;
             }
@@ -172,7 +172,7 @@ impl Cluster {
 
     /// The started nodes that have no share of `window`, which is in progress, with the reasons. What is decided
     /// at all is decided when it starts; a node that has not come to it yet gets until the middle.
-    async fn without_share(&self, window: Window) -> Vec<String> {
+    async fn missing_shares(&self, window: Window) -> Vec<String> {
         loop {
             let mut missing = Vec::new();
             for node in self.nodes.iter().filter(|node| node.is_started()) {
@@ -180,18 +180,18 @@ impl Cluster {
                     missing.push(format!("{}: {why}", node.id()));
                 }
             }
-            if missing.is_empty() || window.left() < window.length / 2 {
+            if missing.is_empty() || window.remaining_ms() < window.length / 2 {
                 return missing;
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    fn join_instead(&mut self, args: Vec<String>) -> &mut Node {
-        let builder = self.builder.clone().only_args(args);
+    fn start_node(&mut self, args: Vec<String>) -> &mut Node {
+        let builder = self.builder.clone().replace_args(args);
         let index = self.nodes.len();
         let (directory, network) = (self.directory.path(), self.network.as_ref());
-        let node = builder.node(index, directory, &self.upstream, self.wire.as_mut(), network);
+        let node = builder.node(index, directory, &self.upstream, self.proxy.as_mut(), network);
         self.nodes.push(node.with_args(seeds(&self.nodes)));
         let node = self.nodes.last_mut().expect("a node was just added");
         node.start();
@@ -220,12 +220,12 @@ impl Cluster {
     ///
     /// # Panics
     /// That takes longer than [`DEADLINE`], or a node ends.
-    pub async fn formed(&mut self) {
+    pub async fn await_formed(&mut self) {
         let all: Vec<String> = self.nodes.iter().map(|node| node.id().to_owned()).collect();
         for node in &mut self.nodes {
-            node.ready().await;
+            node.await_ready().await;
             let others: Vec<String> = all.iter().filter(|id| *id != node.id()).cloned().collect();
-            sees(node, &others).await;
+            await_peers(node, &others).await;
         }
     }
 }
@@ -234,7 +234,7 @@ impl Cluster {
 ///
 /// # Panics
 /// They are not after [`DEADLINE`].
-pub async fn sees(node: &Node, others: &[impl AsRef<str>]) {
+pub async fn await_peers(node: &Node, others: &[impl AsRef<str>]) {
     let expected: Vec<&str> = others.iter().map(AsRef::as_ref).collect();
     let what = format!("node {} sees {expected:?}", node.id());
     wait_until(&what, DEADLINE, async || {

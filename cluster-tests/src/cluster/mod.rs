@@ -10,4 +10,4 @@ pub mod builder;
 mod handle;
 mod trials;
 
-pub use handle::{Cluster, sees};
+pub use handle::{Cluster, await_peers};

@@ -11,7 +11,7 @@ impl Cluster {
     ///
     /// # Panics
     /// A trial fails without such a timeout, or trials still fail after [`DEADLINE`].
-    pub async fn passes(
+    pub async fn run_trials(
         &self,
         name: &str,
         count: usize,

@@ -13,9 +13,9 @@ use tokio::time::timeout;
 use crate::gossip::sender::DATAGRAM_BYTES_MAX;
 
 /// How long an answer is kept, with records or without.
-const KEPT: Duration = Duration::from_secs(30);
+const CACHE_TTL: Duration = Duration::from_secs(30);
 /// Longest wait for the name server behind it.
-const PATIENCE: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Of a DNS message (RFC 1035, section 4.1.1).
 const HEADER_BYTES: usize = 12;
@@ -28,7 +28,7 @@ pub(crate) struct DnsCache {
 
 /// What a question is told from others by.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Key {
+struct CacheKey {
     /// Name, type and class, as they are on the wire.
     question: Vec<u8>,
     dnssec_ok: bool,
@@ -54,7 +54,7 @@ impl Drop for DnsCache {
 }
 
 async fn serve(socket: &UdpSocket, server: SocketAddr) {
-    let mut kept: HashMap<Key, (Instant, Vec<u8>)> = HashMap::new();
+    let mut cache: HashMap<CacheKey, (Instant, Vec<u8>)> = HashMap::new();
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
     loop {
         // An error is the echo of an answer to a pod that is gone.
@@ -62,35 +62,35 @@ async fn serve(socket: &UdpSocket, server: SocketAddr) {
             continue;
         };
         let query = &buffer[..length];
-        let Some(key) = Key::of(query) else { continue };
-        let fresh = kept.get(&key).filter(|(since, _)| since.elapsed() < KEPT);
-        let mut answer = match fresh {
-            Some((_, answer)) => answer.clone(),
-            None => match timeout(PATIENCE, ask(query, server)).await {
-                Ok(Ok(answer)) => {
-                    kept.insert(key, (Instant::now(), answer.clone()));
-                    answer
+        let Some(key) = CacheKey::parse(query) else { continue };
+        let fresh = cache.get(&key).filter(|(since, _)| since.elapsed() < CACHE_TTL);
+        let mut response = match fresh {
+            Some((_, response)) => response.clone(),
+            None => match timeout(QUERY_TIMEOUT, forward(query, server)).await {
+                Ok(Ok(response)) => {
+                    cache.insert(key, (Instant::now(), response.clone()));
+                    response
                 }
                 _ => continue,
             },
         };
-        answer[..2].copy_from_slice(&query[..2]);
-        let _ = socket.send_to(&answer, client).await;
+        response[..2].copy_from_slice(&query[..2]);
+        let _ = socket.send_to(&response, client).await;
     }
 }
 
-async fn ask(query: &[u8], server: SocketAddr) -> std::io::Result<Vec<u8>> {
+async fn forward(query: &[u8], server: SocketAddr) -> std::io::Result<Vec<u8>> {
     let socket = UdpSocket::bind((server.ip(), 0)).await?;
     socket.send_to(query, server).await?;
-    let mut answer = vec![0; DATAGRAM_BYTES_MAX];
-    let length = socket.recv(&mut answer).await?;
-    answer.truncate(length);
-    Ok(answer)
+    let mut response = vec![0; DATAGRAM_BYTES_MAX];
+    let length = socket.recv(&mut response).await?;
+    response.truncate(length);
+    Ok(response)
 }
 
-impl Key {
+impl CacheKey {
     /// Of a message with one question.
-    fn of(query: &[u8]) -> Option<Self> {
+    fn parse(query: &[u8]) -> Option<Self> {
         let (header, rest) = query.split_at_checked(HEADER_BYTES)?;
         let mut name = 0;
         while *rest.get(name)? != 0 {

@@ -26,7 +26,7 @@ const ZONE: &str = "cluster.local";
 const TTL: u32 = 3_600;
 
 /// Where the cache is.
-const CACHE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 2);
+const CACHE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 2);
 
 /// A running name server. It ends with this.
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl NameServer {
         Prerequisite::DnsServer.assert_declared();
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let config = directory.path().join("knot.conf");
-        fs::write(&config, configuration(directory.path(), network.test()))
+        fs::write(&config, configuration(directory.path(), network.test_address()))
             .expect("the temporary directory is writable");
         // With the root it also knows that no other name exists, as the servers know that CoreDNS asks.
         for (file, origin) in [("cluster.zone", ZONE), ("root.zone", "")] {
@@ -67,14 +67,14 @@ impl NameServer {
             .stdout(log.try_clone().expect("a file handle can be cloned"))
             .stderr(log)
             .spawn()
-            .unwrap_or_else(|error| panic!("knotd: {error} ({INSTALL})"));
+            .unwrap_or_else(|error| panic!("knotd: {error} ({INSTALL_HINT})"));
         let mut server = Self {
             process,
-            address: network.test(),
+            address: network.test_address(),
             cache: None,
             directory,
         };
-        fs::create_dir(server.etc()).expect("the temporary directory is writable");
+        fs::create_dir(server.etc_dir()).expect("the temporary directory is writable");
         server.write_resolv_conf();
         wait_until("the name server answers", DEADLINE, async || {
             if let Ok(Some(status)) = server.process.try_wait() {
@@ -89,21 +89,21 @@ impl NameServer {
     /// Has the hosts ask a cache that keeps every answer for half a minute, as CoreDNS does in many clusters. The hosts have to
     /// have IPv4 addresses.
     pub async fn add_cache(&mut self, network: &Network) {
-        network.add_test_address(CACHE);
-        let (cache, server) = ((CACHE, 53).into(), (self.address, 53).into());
+        network.add_test_address(CACHE_ADDRESS);
+        let (cache, server) = ((CACHE_ADDRESS, 53).into(), (self.address, 53).into());
         self.cache = Some(DnsCache::start(cache, server).await);
         self.write_resolv_conf();
     }
 
     /// What is to be `/etc` on the hosts: it has nothing but the `resolv.conf` that Kubernetes gives to a pod.
     #[must_use]
-    pub fn etc(&self) -> PathBuf {
+    pub fn etc_dir(&self) -> PathBuf {
         self.directory.path().join("etc")
     }
 
     /// Has `resolv.conf` say on all hosts what Kubernetes says in a pod.
     pub fn write_resolv_conf(&self) {
-        let server = self.cache.as_ref().map_or(self.address, |_| CACHE.into());
+        let server = self.cache.as_ref().map_or(self.address, |_| CACHE_ADDRESS.into());
         let namespace = Self::NAMESPACE;
         self.replace_resolv_conf(Some(&format!(
             "search {namespace}.svc.{ZONE} svc.{ZONE} {ZONE}\nnameserver {server}\noptions ndots:5\n"
@@ -115,7 +115,7 @@ impl NameServer {
     /// # Panics
     /// The temporary directory is not writable.
     pub fn replace_resolv_conf(&self, text: Option<&str>) {
-        let file = self.etc().join("resolv.conf");
+        let file = self.etc_dir().join("resolv.conf");
         let replaced = match text {
             Some(text) => fs::write(&file, text),
             None => fs::remove_file(&file),
@@ -148,7 +148,7 @@ impl NameServer {
     /// # Panics
     /// The server refuses.
     pub fn publish(&self, service: &str, addresses: &[IpAddr]) {
-        let name = full(service);
+        let name = fqdn(service);
         let mut commands = format!("del {name}\n");
         for address in addresses {
             let kind = if address.is_ipv4() { "A" } else { "AAAA" };
@@ -163,7 +163,7 @@ impl NameServer {
     /// # Panics
     /// The server refuses.
     pub fn publish_targets(&self, service: &str, targets: &[SocketAddr]) {
-        let name = full(service);
+        let name = fqdn(service);
         let mut commands = format!("del {name}\n");
         for (index, target) in targets.iter().enumerate() {
             let host = format!("pod-{index}.{name}");
@@ -179,8 +179,8 @@ impl NameServer {
     ///
     /// # Panics
     /// The server refuses.
-    pub fn publish_nothing(&self, service: &str) {
-        let name = full(service);
+    pub fn publish_empty(&self, service: &str) {
+        let name = fqdn(service);
         self.update(&format!("del {name}\nadd {name} {TTL} TXT empty\n"));
     }
 
@@ -206,18 +206,18 @@ impl NameServer {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .unwrap_or_else(|error| panic!("knsupdate: {error} ({INSTALL})"));
+            .unwrap_or_else(|error| panic!("knsupdate: {error} ({INSTALL_HINT})"));
         let mut stdin = update.stdin.take().expect("a pipe was asked for");
         let written = write!(stdin, "server {server}\nzone {ZONE}.\n{send}");
         drop(stdin);
         let output = update.wait_with_output().map_err(|error| error.to_string())?;
         written.map_err(|error| error.to_string())?;
-        let said = [output.stdout, output.stderr].concat();
-        let said = String::from_utf8_lossy(&said).into_owned();
-        if output.status.success() && !said.contains("failed") {
+        let messages = [output.stdout, output.stderr].concat();
+        let messages = String::from_utf8_lossy(&messages).into_owned();
+        if output.status.success() && !messages.contains("failed") {
             Ok(())
         } else {
-            Err(said)
+            Err(messages)
         }
     }
 
@@ -234,9 +234,9 @@ impl Drop for NameServer {
     }
 }
 
-const INSTALL: &str = "on Debian: apt-get install knot knot-dnsutils";
+const INSTALL_HINT: &str = "on Debian: apt-get install knot knot-dnsutils";
 
-fn full(service: &str) -> String {
+fn fqdn(service: &str) -> String {
     format!("{service}.{}.svc.{ZONE}.", NameServer::NAMESPACE)
 }
 

@@ -28,7 +28,7 @@ pub struct Pods {
     /// What they forward to.
     pub upstream: Arc<Upstream>,
     /// What lists them.
-    pub names: NameServer,
+    pub dns: NameServer,
     /// Configuration and logs.
     directory: TempDir,
     /// The last to be dropped: the others live in it.
@@ -37,7 +37,7 @@ pub struct Pods {
 
 /// Which addresses the pods have, and no others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Family {
+pub enum IpFamily {
     /// Such as 10.77.0.11.
     Ipv4,
     /// Such as fd00:77::b.
@@ -46,7 +46,7 @@ pub enum Family {
 
 /// What the pods are configured with beside what every pod has.
 #[derive(Clone, Copy, Debug)]
-pub struct Settings {
+pub struct PodSettings {
     /// Hits in each window, of every client but [`Traffic`], which has no limit.
     pub limit: u64,
     /// How long windows last.
@@ -58,12 +58,12 @@ pub struct Settings {
     /// The port that goes with the name of the Service.
     pub port: u16,
     /// The name of the upstream, where the pods are not told its address.
-    pub app: Option<&'static str>,
+    pub upstream_host: Option<&'static str>,
     /// Which addresses the pods have.
-    pub family: Family,
+    pub family: IpFamily,
 }
 
-impl Default for Settings {
+impl Default for PodSettings {
     fn default() -> Self {
         Self {
             limit: 1_000,
@@ -71,8 +71,8 @@ impl Default for Settings {
             mode: "gossip",
             gossip: "0.0.0.0:7946",
             port: 7946,
-            app: None,
-            family: Family::Ipv4,
+            upstream_host: None,
+            family: IpFamily::Ipv4,
         }
     }
 }
@@ -83,28 +83,28 @@ impl Pods {
     ///
     /// # Panics
     /// The network, the name server or the configuration cannot be made.
-    pub async fn prepare(hosts: usize, settings: Settings) -> Self {
+    pub async fn prepare(hosts: usize, settings: PodSettings) -> Self {
         let directory = tempfile::tempdir().expect("the temporary directory is writable");
         let mut network = Network::with_hosts(hosts);
-        if settings.family == Family::Ipv6 {
+        if settings.family == IpFamily::Ipv6 {
             network.change_to_ipv6();
         }
-        let names = NameServer::start(&network).await;
-        network.resolve_by(&names.etc());
-        let upstream = Upstream::start_at(network.test()).await;
+        let dns = NameServer::start(&network).await;
+        network.set_etc_dir(&dns.etc_dir());
+        let upstream = Upstream::start_at(network.test_address()).await;
         let config = directory.path().join("weir.yaml");
         fs::write(&config, configuration(settings, &upstream)).expect("the temporary directory is writable");
-        let key = key();
+        let key = gossip_key();
         let pod = |index| {
             let host = network.host(index);
-            let mut node = Node::new(&format!("weir-{index}"), directory.path()).in_pod_on(host);
+            let mut node = Node::new(&format!("weir-{index}"), directory.path()).in_pod(host);
             node.set_environment(environment(index, host.address(), &key));
             node.with_args(["--config".to_owned(), config.display().to_string()])
         };
         Self {
             all: (0..hosts).map(pod).collect(),
             upstream: Arc::new(upstream),
-            names,
+            dns,
             directory,
             network,
         }
@@ -120,7 +120,7 @@ impl Pods {
     /// Has DNS list exactly these pods.
     pub fn publish(&self, pods: impl IntoIterator<Item = usize>) {
         let pods: Vec<usize> = pods.into_iter().collect();
-        self.names.publish(SERVICE, &self.addresses(&pods));
+        self.dns.publish(SERVICE, &self.addresses(&pods));
     }
 
     /// Starts some pods at once.
@@ -136,7 +136,7 @@ impl Pods {
         let pods = &mut self.all[pods];
         pods.iter().for_each(Node::terminate);
         for pod in pods {
-            assert!(pod.exited().await.success(), "{} ended in disorder", pod.id());
+            assert!(pod.await_exit().await.success(), "{} ended in disorder", pod.id());
         }
     }
 
@@ -145,13 +145,13 @@ impl Pods {
     ///
     /// # Panics
     /// There is no such file, or it has no such text.
-    pub fn follow_example(&mut self, example: &str, replaced: &[(&str, &str)]) {
+    pub fn use_example(&mut self, example: &str, replacements: &[(&str, &str)]) {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples");
         let mut yaml = fs::read_to_string(folder.join(example)).expect("the example exists");
         let keys = self.directory.path().join("gossip.key");
-        fs::write(&keys, key()).expect("the temporary directory is writable");
+        fs::write(&keys, gossip_key()).expect("the temporary directory is writable");
         let keys = keys.display().to_string();
-        for (text, by) in replaced.iter().chain([&("/etc/weir/gossip.key", keys.as_str())]) {
+        for (text, by) in replacements.iter().chain([&("/etc/weir/gossip.key", keys.as_str())]) {
             assert!(yaml.contains(text), "{example} has no `{text}`");
             yaml = yaml.replace(text, by);
         }
@@ -164,7 +164,7 @@ impl Pods {
     }
 
     /// Has the pod number `index` be told at its next start that it has the address `ip`, or none.
-    pub fn tell_address(&mut self, index: usize, ip: Option<IpAddr>) {
+    pub fn set_pod_ip(&mut self, index: usize, ip: Option<IpAddr>) {
         self.all[index].change_environment("POD_IP", ip.map(|ip| ip.to_string()));
     }
 
@@ -174,7 +174,7 @@ impl Pods {
     /// There is no binary that makes a key.
     pub fn move_to_other_cluster(&mut self, index: usize) {
         let pod = &mut self.all[index];
-        pod.change_environment("WEIR_GOSSIP_KEY", Some(key()));
+        pod.change_environment("WEIR_GOSSIP_KEY", Some(gossip_key()));
         pod.change_environment("WEIR_CLUSTER_ID", Some("other".to_owned()));
     }
 
@@ -183,7 +183,7 @@ impl Pods {
     /// # Panics
     /// None has.
     #[must_use]
-    pub fn met_after(&self) -> Duration {
+    pub fn discovery_time(&self) -> Duration {
         let logs: Vec<String> = self.all.iter().map(Node::log).collect();
         let last = |event: &str| {
             let lines = logs.iter().flat_map(|log| log.lines());
@@ -199,7 +199,7 @@ impl Pods {
     ///
     /// # Panics
     /// That takes longer than [`DEADLINE`].
-    pub async fn see_each_other(&self, pods: &[usize], since: Instant) -> Duration {
+    pub async fn await_peers(&self, pods: &[usize], since: Instant) -> Duration {
         for pod in pods {
             let node = &self.all[*pod];
             let others = pods.iter().filter(|other| *other != pod);
@@ -216,9 +216,9 @@ impl Pods {
     }
 }
 
-fn key() -> String {
-    let key = String::from_utf8(binary::run(&["keygen"]).stdout);
-    key.expect("a key is text").trim_end().to_owned()
+fn gossip_key() -> String {
+    let gossip_key = String::from_utf8(binary::run(&["keygen"]).stdout);
+    gossip_key.expect("a key is text").trim_end().to_owned()
 }
 
 /// What Kubernetes' downward API and the Secret of the Deployment say.
@@ -236,18 +236,18 @@ fn environment(index: usize, address: IpAddr, key: &str) -> Vec<(String, String)
     variables.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-fn configuration(settings: Settings, upstream: &Upstream) -> String {
-    let Settings {
+fn configuration(settings: PodSettings, upstream: &Upstream) -> String {
+    let PodSettings {
         limit,
         period,
         mode,
         gossip,
         port,
-        app,
+        upstream_host,
         family: _,
     } = settings;
     let (address, traffic) = (upstream.address(), Traffic::IDENTITY);
-    let upstream = app.map_or_else(
+    let upstream = upstream_host.map_or_else(
         || address.to_string(),
         |name| format!("{name}:{}", address.port()),
     );

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::rules::Subject;
+use super::rules::TestRule;
 
 /// A window of one client.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct WindowKey {
     /// By which rule.
-    pub subject: Subject,
+    pub rule: TestRule,
     /// Whose.
     pub client: String,
     /// The start of the window, as the node said it, in Unix milliseconds.
@@ -28,64 +28,64 @@ pub struct Admission {
 
 /// What was seen since the last look.
 #[derive(Debug, Default)]
-pub struct Ledger {
-    windows: BTreeMap<Place, Vec<Admission>>,
+pub struct History {
+    windows: BTreeMap<WindowKey, Vec<Admission>>,
     /// Requests that were denied.
     pub denied: u64,
     /// Requests that got no answer, or one that says neither yes nor no.
     pub failed: u64,
     /// Requests that reached the upstream and got no answer, of which nobody knows the window.
-    pub unplaced: u64,
+    pub unknown_window: u64,
     /// What can not be, whatever goes wrong.
-    pub absurd: Vec<String>,
+    pub contradictions: Vec<String>,
 }
 
-impl Ledger {
+impl History {
     /// Notes a request that reached the upstream and was counted in `place`.
-    pub fn admit(&mut self, place: Place, admission: Admission) {
-        self.windows.entry(place).or_default().push(admission);
+    pub fn record(&mut self, key: WindowKey, admission: Admission) {
+        self.windows.entry(key).or_default().push(admission);
     }
 
     /// Notes a request that reached the upstream through a node that did not live to say in which window it was counted.
     /// Nobody needs to be told, if no other has begun meanwhile.
-    pub fn admit_unanswered(&mut self, subject: Subject, client: &str, admission: Admission) {
-        let window = subject.window(admission.sent);
-        if window == subject.window(admission.arrived) {
+    pub fn record_unanswered(&mut self, rule: TestRule, client: &str, admission: Admission) {
+        let window = rule.window_start(admission.sent);
+        if window == rule.window_start(admission.arrived) {
             let client = client.to_owned();
-            self.admit(
-                Place {
-                    subject,
+            self.record(
+                WindowKey {
+                    rule,
                     client,
                     window,
                 },
                 admission,
             );
         } else {
-            self.unplaced += 1;
+            self.unknown_window += 1;
         }
     }
 
     /// Takes out the windows that are over at `now`, and all of which is known, in order of their admissions. Those of
-    /// [`Subject::Quota`] are over when their client is.
-    pub fn close(&mut self, now: u64) -> Vec<(Place, Vec<Admission>)> {
+    /// [`TestRule::Quota`] are over when their client is.
+    pub fn take_completed(&mut self, now: u64) -> Vec<(WindowKey, Vec<Admission>)> {
         let is_over =
-            |place: &Place| place.subject == Subject::Quota || place.window + place.subject.length() <= now;
+            |key: &WindowKey| key.rule == TestRule::Quota || key.window + key.rule.window_ms() <= now;
         let (closed, open) = std::mem::take(&mut self.windows)
             .into_iter()
-            .partition::<BTreeMap<_, _>, _>(|(place, _)| is_over(place));
+            .partition::<BTreeMap<_, _>, _>(|(key, _)| is_over(key));
         self.windows = open;
-        let sorted = |(place, mut admissions): (Place, Vec<Admission>)| {
+        let sorted = |(key, mut admissions): (WindowKey, Vec<Admission>)| {
             admissions.sort_unstable();
-            (place, admissions)
+            (key, admissions)
         };
         closed.into_iter().map(sorted).collect()
     }
 
     /// How many requests of `client` were admitted that are not taken out yet.
     #[must_use]
-    pub fn admitted(&self, subject: Subject, client: &str) -> usize {
-        let of_client = |place: &Place| place.subject == subject && place.client == client;
-        let windows = self.windows.iter().filter(|(place, _)| of_client(place));
+    pub fn admitted(&self, rule: TestRule, client: &str) -> usize {
+        let of_client = |key: &WindowKey| key.rule == rule && key.client == client;
+        let windows = self.windows.iter().filter(|(key, _)| of_client(key));
         windows.map(|(_, admissions)| admissions.len()).sum()
     }
 }

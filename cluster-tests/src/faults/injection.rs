@@ -8,46 +8,46 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::load::Load;
-use super::plan::{Fault, Kind, letter};
-use crate::gossip::proxy::Weather;
+use super::plan::{Fault, FaultKind, node_letter};
+use crate::gossip::proxy::Impairment;
 use crate::host::clock::SettableClock;
 use crate::{Cluster, Node};
 
 /// Connections that take the files which a process is still allowed.
-const GREEDY: usize = 40;
+const FILLER_CONNECTIONS: usize = 40;
 /// On the same machine a connection takes less than a millisecond.
-const CONNECTING_MAX: Duration = Duration::from_millis(50);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(50);
 /// A node answers within some milliseconds.
-const ANSWERING_MAX: Duration = Duration::from_millis(250);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// What is wrong with a cluster.
 #[derive(Debug)]
-pub struct Injuries {
+pub struct FaultInjector {
     clocks: Vec<SettableClock>,
-    weather: Weather,
-    starved: HashMap<usize, Starved>,
-    happened: BTreeMap<Kind, u64>,
+    impairment: Impairment,
+    exhausted: HashMap<usize, FileExhaustion>,
+    confirmed: BTreeMap<FaultKind, u64>,
 }
 
 /// A process that can open no more files.
 #[derive(Debug)]
-struct Starved {
-    allowed: u64,
+struct FileExhaustion {
+    file_limit: u64,
     /// What it was allowed before.
-    former: u64,
+    previous_limit: u64,
     _connections: Vec<TcpStream>,
 }
 
-impl Injuries {
+impl FaultInjector {
     /// None yet. The clocks of so many nodes are kept in `folder`.
     #[must_use]
     pub fn new(nodes: usize, folder: &Path) -> Self {
-        let clock = |node| SettableClock::new(folder.join(format!("clock-{}", letter(node))));
+        let clock = |node| SettableClock::new(folder.join(format!("clock-{}", node_letter(node))));
         Self {
             clocks: (0..nodes).map(clock).collect(),
-            weather: Weather::default(),
-            starved: HashMap::new(),
-            happened: BTreeMap::new(),
+            impairment: Impairment::default(),
+            exhausted: HashMap::new(),
+            confirmed: BTreeMap::new(),
         }
     }
 
@@ -59,34 +59,34 @@ impl Injuries {
 
     /// How often each kind was seen to have happened.
     #[must_use]
-    pub fn happened(&self) -> &BTreeMap<Kind, u64> {
-        &self.happened
+    pub fn confirmed(&self) -> &BTreeMap<FaultKind, u64> {
+        &self.confirmed
     }
 
     /// Has `fault` begin.
     pub async fn begin(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
         let Fault { kind, node, amount } = fault;
         match kind {
-            Kind::Cut => {
+            FaultKind::Partition => {
                 let island: Vec<_> = cluster.nodes[..=node].iter().map(Node::gossip).collect();
-                cluster.wire().cut_off(&island);
+                cluster.proxy().partition(&island);
             }
-            Kind::Lose | Kind::Delay | Kind::Duplicate => self.change_weather(kind, amount, cluster),
-            Kind::Replay => cluster.wire().replay(size(amount)),
-            Kind::Pause => cluster.nodes[node].pause(),
-            Kind::Kill => {
-                load.leave_out(node);
+            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => self.set_impairment(kind, amount, cluster),
+            FaultKind::Replay => cluster.proxy().replay(size(amount)),
+            FaultKind::Pause => cluster.nodes[node].pause(),
+            FaultKind::Kill => {
+                load.mark_unready(node);
                 cluster.nodes[node].kill();
             }
-            Kind::Restart => cluster.nodes[node].terminate(),
-            Kind::Drift | Kind::Step => self.clocks[node].set_ahead(amount),
-            Kind::Disk => {
+            FaultKind::Restart => cluster.nodes[node].terminate(),
+            FaultKind::SmallSkew | FaultKind::LargeSkew => self.clocks[node].set_ahead(amount),
+            FaultKind::DiskFull => {
                 cluster.network().host(node).disk().fill();
-                self.saw(kind);
+                self.confirm(kind);
             }
-            Kind::Files => {
-                let starved = Starved::begin(&cluster.nodes[node]).await;
-                self.starved.insert(node, starved);
+            FaultKind::FileLimit => {
+                let exhausted = FileExhaustion::begin(&cluster.nodes[node]).await;
+                self.exhausted.insert(node, exhausted);
             }
         }
     }
@@ -95,88 +95,88 @@ impl Injuries {
     pub async fn end(&mut self, fault: Fault, cluster: &mut Cluster, load: &Load) {
         let Fault { kind, node, amount } = fault;
         match kind {
-            Kind::Cut => cluster.wire().cut_off(&[]),
-            Kind::Lose | Kind::Delay | Kind::Duplicate => self.change_weather(kind, 0, cluster),
-            Kind::Replay => cluster.wire().replay(size(amount)),
-            Kind::Pause => {
+            FaultKind::Partition => cluster.proxy().partition(&[]),
+            FaultKind::Loss | FaultKind::Delay | FaultKind::Duplicate => self.set_impairment(kind, 0, cluster),
+            FaultKind::Replay => cluster.proxy().replay(size(amount)),
+            FaultKind::Pause => {
                 if cluster.nodes[node].process().is_stopped() {
-                    self.saw(kind);
+                    self.confirm(kind);
                 }
                 cluster.nodes[node].resume();
             }
-            Kind::Kill => {
+            FaultKind::Kill => {
                 cluster.nodes[node].start();
-                self.saw(kind);
+                self.confirm(kind);
             }
-            Kind::Restart => {
-                let status = cluster.nodes[node].exited().await;
-                load.leave_out(node);
+            FaultKind::Restart => {
+                let status = cluster.nodes[node].await_exit().await;
+                load.mark_unready(node);
                 if status.success() {
-                    self.saw(kind);
+                    self.confirm(kind);
                 }
                 cluster.nodes[node].start();
             }
-            Kind::Drift | Kind::Step => {
-                if is_seen(amount, node, cluster).await {
-                    self.saw(kind);
+            FaultKind::SmallSkew | FaultKind::LargeSkew => {
+                if is_skew_detected(amount, node, cluster).await {
+                    self.confirm(kind);
                 }
                 self.clocks[node].set_ahead(0);
             }
-            Kind::Disk => cluster.network().host(node).disk().free(),
-            Kind::Files => {
-                let starved = self.starved.remove(&node).expect("it began");
+            FaultKind::DiskFull => cluster.network().host(node).disk().free(),
+            FaultKind::FileLimit => {
+                let exhausted = self.exhausted.remove(&node).expect("it began");
                 let process = cluster.nodes[node].process();
-                if process.open_files() >= starved.allowed {
-                    self.saw(kind);
+                if process.open_files() >= exhausted.file_limit {
+                    self.confirm(kind);
                 }
-                let _ = process.allow_files(starved.former);
+                let _ = process.set_file_limit(exhausted.previous_limit);
             }
         }
     }
 
     /// Adds what the wire has seen.
     pub fn count_datagrams(&mut self, cluster: &Cluster) {
-        let traffic = cluster.wire().traffic();
+        let traffic = cluster.proxy().stats();
         let seen = [
-            (Kind::Cut, traffic.cut),
-            (Kind::Lose, traffic.lost),
-            (Kind::Delay, traffic.delayed),
-            (Kind::Duplicate, traffic.duplicated),
-            (Kind::Replay, traffic.replayed),
+            (FaultKind::Partition, traffic.blocked),
+            (FaultKind::Loss, traffic.lost),
+            (FaultKind::Delay, traffic.delayed),
+            (FaultKind::Duplicate, traffic.duplicated),
+            (FaultKind::Replay, traffic.replayed),
         ];
-        self.happened.extend(seen);
+        self.confirmed.extend(seen);
     }
 
-    fn saw(&mut self, kind: Kind) {
-        *self.happened.entry(kind).or_default() += 1;
+    fn confirm(&mut self, kind: FaultKind) {
+        *self.confirmed.entry(kind).or_default() += 1;
     }
 
-    fn change_weather(&mut self, kind: Kind, amount: i64, cluster: &Cluster) {
+    fn set_impairment(&mut self, kind: FaultKind, amount: i64, cluster: &Cluster) {
         let amount = u32::try_from(amount).expect("a percentage or a short time");
-        let weather = &mut self.weather;
+        let impairment = &mut self.impairment;
         match kind {
-            Kind::Lose => weather.loss = f64::from(amount) / 100.0,
-            Kind::Duplicate => weather.duplication = f64::from(amount) / 100.0,
-            _ => weather.delay = std::time::Duration::from_millis(amount.into()),
+            FaultKind::Loss => impairment.loss = f64::from(amount) / 100.0,
+            FaultKind::Duplicate => impairment.duplication = f64::from(amount) / 100.0,
+            _ => impairment.jitter = std::time::Duration::from_millis(amount.into()),
         }
-        cluster.wire().set_weather(*weather);
+        cluster.proxy().set_impairment(*impairment);
     }
 }
 
-impl Starved {
+impl FileExhaustion {
     async fn begin(node: &Node) -> Self {
         let process = node.process();
-        let allowed = process.open_files();
-        let former = process.allow_files(allowed);
+        let file_limit = process.open_files();
+        let previous_limit = process.set_file_limit(file_limit);
         let mut connections = Vec::new();
-        for _ in 0..GREEDY {
+        for _ in 0..FILLER_CONNECTIONS {
             // Once it takes no more, a connection would wait for half a minute, and other faults for their end.
-            let connected = timeout(CONNECTING_MAX, TcpStream::connect(node.listen())).await;
+            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(node.listen())).await;
             connections.extend(connected.into_iter().flatten());
         }
         Self {
-            allowed,
-            former,
+            file_limit,
+            previous_limit,
             _connections: connections,
         }
     }
@@ -185,17 +185,17 @@ impl Starved {
 /// Whether some node knows that this one's clock is wrong by about so many milliseconds, or it takes those of others for wrong.
 /// A clock that is behind is known for sure only after the time that it is compared over, longer than faults last; but the others
 /// seem ahead to it at once.
-async fn is_seen(ahead: i64, node: usize, cluster: &Cluster) -> bool {
+async fn is_skew_detected(ahead: i64, node: usize, cluster: &Cluster) -> bool {
     let id = cluster.nodes[node].id();
-    for one in &cluster.nodes {
+    for observer in &cluster.nodes {
         // One that stands still or takes no connections does not answer, and other faults wait for their end.
-        let offsets = timeout(ANSWERING_MAX, one.clock_offsets()).await;
+        let offsets = timeout(RESPONSE_TIMEOUT, observer.clock_offsets()).await;
         let offsets = offsets.unwrap_or_else(|_| Ok(Vec::new())).unwrap_or_default();
-        let is_itself = one.id() == id;
+        let is_itself = observer.id() == id;
         let expected = if is_itself { -ahead } else { ahead };
         let is_near = |offset: i64| (offset - expected).abs() <= ahead.abs() / 2;
-        let mut told = offsets.iter().filter(|(peer, _)| is_itself || peer == id);
-        if told.any(|(_, offset)| is_near(*offset)) {
+        let mut reported = offsets.iter().filter(|(peer, _)| is_itself || peer == id);
+        if reported.any(|(_, offset)| is_near(*offset)) {
             return true;
         }
     }

@@ -12,11 +12,11 @@ use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::plan::{Kind, Round};
+use super::plan::{FaultKind, Round};
 use super::recovery::eventually;
 use crate::Cluster;
 use crate::clients::probes;
-use crate::clients::raw_connection::Connection;
+use crate::clients::raw_connection::RawConnection;
 use crate::upstream::DELAY_HEADER;
 
 /// Tokens per second, and the size of both buckets.
@@ -24,10 +24,10 @@ const RATE: f64 = 4.0;
 const BURST: f64 = 5.0;
 const SLOTS: usize = 6;
 /// The slots that the first node holds throughout a round.
-const HELD: usize = 2;
+const HELD_SLOTS: usize = 2;
 /// Between two requests of a client. Each node alone gets more than the rate.
 const PAUSE: Duration = Duration::from_millis(150);
-const DISCONNECTING: f64 = 0.2;
+const DISCONNECT_CHANCE: f64 = 0.2;
 
 /// Returns the routes and the rules.
 pub(super) fn yaml() -> [(String, String); 4] {
@@ -42,29 +42,29 @@ pub(super) fn yaml() -> [(String, String); 4] {
 
 /// The clients of one round.
 #[derive(Debug)]
-pub(super) struct Clients {
+pub(super) struct RoundClients {
     round: usize,
     began: Instant,
     tasks: JoinSet<()>,
-    held: Result<Vec<Connection>, String>,
-    banning: JoinSet<Result<(), String>>,
+    held_slots: Result<Vec<RawConnection>, String>,
+    ban_task: JoinSet<Result<(), String>>,
 }
 
-impl Clients {
+impl RoundClients {
     /// Starts the clients of `round`, which has the given `number`.
     pub(super) async fn start(cluster: &Cluster, number: usize, round: &Round) -> Self {
         let (nodes, began) = (cluster.addresses(), Instant::now());
-        let held = probes::take_slots(&nodes[..1], "slots", &identity("slots", number), HELD).await;
+        let held = probes::take_slots(&nodes[..1], "slots", &identity("slots", number), HELD_SLOTS).await;
         let (mut tasks, mut seeds) = (JoinSet::new(), StdRng::seed_from_u64(number as u64));
         for &node in &nodes {
             for route in ["bucket", "queue", "slots"] {
                 let rng = StdRng::from_rng(&mut seeds);
-                tasks.spawn(call(node, route, identity(route, number), rng));
+                tasks.spawn(send_requests(node, route, identity(route, number), rng));
             }
         }
-        let during_fault = round.moves.first().map_or(0, |one| one.from.midpoint(one.until));
-        let mut banning = JoinSet::new();
-        banning.spawn(async move {
+        let during_fault = round.faults.first().map_or(0, |one| one.from.midpoint(one.until));
+        let mut ban_task = JoinSet::new();
+        ban_task.spawn(async move {
             sleep(Duration::from_millis(during_fault)).await;
             let identity = identity("ban", number);
             if probes::is_banned(nodes[0], "ban", &identity).await? {
@@ -76,48 +76,48 @@ impl Clients {
             round: number,
             began,
             tasks,
-            held,
-            banning,
+            held_slots: held,
+            ban_task,
         }
     }
 
     /// Stops the clients after the cluster has recovered from `round`, and returns the violations.
     pub(super) async fn finish(mut self, cluster: &Cluster, round: &Round) -> Vec<String> {
         self.tasks.shutdown().await;
-        let (nodes, mut found) = (cluster.addresses(), Vec::new());
+        let (nodes, mut violations) = (cluster.addresses(), Vec::new());
         for route in ["bucket", "queue"] {
             let admitted = cluster.upstream.count(&identity(route, self.round));
             let seconds = self.began.elapsed().as_secs_f64();
-            let (least, most) = (RATE * seconds / 2.0, most_admitted(round, seconds));
+            let (least, most) = (RATE * seconds / 2.0, max_admitted(round, seconds));
             if !(least..=most).contains(&(admitted as f64)) {
                 let side = if (admitted as f64) < least {
                     "under"
                 } else {
                     "over"
                 };
-                found.push(format!(
+                violations.push(format!(
                     "{side}: {route} admitted {admitted} in {seconds:.1} s, not {least:.0} to {most:.0}"
                 ));
             }
         }
         let client = identity("slots", self.round);
-        let slots = match &self.held {
+        let slots = match &self.held_slots {
             Ok(_) => {
-                eventually(async || probes::take_exactly(&nodes, "slots", &client, SLOTS - HELD).await).await
+                eventually(async || probes::take_exactly(&nodes, "slots", &client, SLOTS - HELD_SLOTS).await).await
             }
             Err(why) => Err(why.clone()),
         };
-        found.extend(slots.err().map(|why| format!("slots: {why}")));
-        let mut bans = self.banning.join_all().await;
+        violations.extend(slots.err().map(|why| format!("slots: {why}")));
+        let mut bans = self.ban_task.join_all().await;
         // The ban of the first round has been through every fault since.
         for client in [1, self.round].map(|round| identity("ban", round)) {
             bans.push(eventually(async || probes::banned_on_all(&nodes, "ban", &client).await).await);
         }
-        found.extend(
+        violations.extend(
             bans.into_iter()
                 .filter_map(|ban| Some(format!("ban: {}", ban.err()?))),
         );
-        found
+        violations
     }
 }
 
@@ -129,17 +129,17 @@ fn identity(route: &str, round: usize) -> String {
 ///
 /// A second burst allows for stalls of the machine. A fault can start a new bucket when it begins and when it ends. While
 /// nodes miss each other's messages, a second arbiter refills its own bucket.
-fn most_admitted(round: &Round, seconds: f64) -> f64 {
-    let splits = |kind| matches!(kind, Kind::Cut | Kind::Lose | Kind::Delay | Kind::Pause);
-    let is_split = round.moves.iter().any(|one| splits(one.fault.kind));
+fn max_admitted(round: &Round, seconds: f64) -> f64 {
+    let splits = |kind| matches!(kind, FaultKind::Partition | FaultKind::Loss | FaultKind::Delay | FaultKind::Pause);
+    let is_split = round.faults.iter().any(|one| splits(one.fault.kind));
     let sides = if is_split { 2.0 } else { 1.0 };
-    sides * (RATE * seconds + 2.0 * BURST) + 2.0 * BURST * round.moves.len() as f64
+    sides * (RATE * seconds + 2.0 * BURST) + 2.0 * BURST * round.faults.len() as f64
 }
 
 /// Sends requests to `node` until it is cancelled.
-async fn call(node: SocketAddr, route: &'static str, identity: String, mut rng: StdRng) {
+async fn send_requests(node: SocketAddr, route: &'static str, identity: String, mut rng: StdRng) {
     loop {
-        let patience = if rng.random_bool(DISCONNECTING) {
+        let wait_max = if rng.random_bool(DISCONNECT_CHANCE) {
             Duration::from_millis(rng.random_range(0..200))
         } else {
             Duration::from_secs(2)
@@ -147,7 +147,7 @@ async fn call(node: SocketAddr, route: &'static str, identity: String, mut rng: 
         let delay = if route == "slots" { 800 } else { 0 };
         let headers = format!("{DELAY_HEADER}: {delay}\r\n");
         // The upstream counts the admitted requests, and faults break connections.
-        let _ = timeout(patience, probes::request(node, route, &identity, &headers)).await;
+        let _ = timeout(wait_max, probes::request(node, route, &identity, &headers)).await;
         sleep(PAUSE).await;
     }
 }

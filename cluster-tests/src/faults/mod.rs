@@ -1,6 +1,6 @@
 //! Injects random faults into a cluster under load, and checks the guarantees of each sync mode.
 //!
-//! A [`Run`] starts nodes on separate hosts, each with its own clock and disk, with a [`Wire`](crate::Wire) between them.
+//! A [`FaultRun`] starts nodes on separate hosts, each with its own clock and disk, with a [`GossipProxy`](crate::GossipProxy) between them.
 //!
 //! - [`plan`]: the schedule of faults. Pure.
 //! - [`rules`]: the rate limit rules under test.
@@ -24,7 +24,7 @@ pub mod report;
 pub mod rules;
 pub mod run;
 
-pub use plan::{Kind, Plan, Round};
+pub use plan::{FaultKind, FaultPlan, Round};
 pub use report::Report;
-pub use rules::Subject;
-pub use run::Run;
+pub use rules::TestRule;
+pub use run::FaultRun;

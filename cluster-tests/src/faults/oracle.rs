@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use super::history::{Admission, Place};
-use super::plan::Kind;
-use super::rules::Subject;
+use super::history::{Admission, WindowKey};
+use super::plan::FaultKind;
+use super::rules::TestRule;
 use super::run::NODES;
 
 /// How long news may take between nodes that nothing keeps from hearing each other, in milliseconds: generous, since a busy
 /// machine must not fail a run. On an idle one they take less than one.
-pub const REACH: u64 = 250;
+pub const PROPAGATION_MS: u64 = 250;
 /// The same where datagrams are lost: what was lost is found missing by a tick, or a few.
-const REPAIR: u64 = 1_500;
+const REPAIR_MS: u64 = 1_500;
 
 /// A fault that was, with its time in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Spell {
+pub struct FaultSpan {
     /// What it was.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// The node that had it; see [`Fault`](super::plan::Fault).
     pub node: usize,
     /// How much of it.
@@ -34,147 +34,147 @@ pub struct Stall {
     /// When it was over, in Unix milliseconds.
     pub until: u64,
     /// How long it lasted, in milliseconds.
-    pub lasted: u64,
+    pub duration_ms: u64,
 }
 
 /// What became of a window.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct WindowResult {
     /// Hits that reached the upstream.
     pub admitted: u64,
     /// As many as the mode promises to admit at most.
-    pub promised: u64,
+    pub allowed: u64,
     /// What was wrong meanwhile.
-    pub kinds: BTreeSet<Kind>,
+    pub kinds: BTreeSet<FaultKind>,
 }
 
-impl Verdict {
+impl WindowResult {
     /// Whether the promise was kept.
     #[must_use]
-    pub fn is_kept(&self) -> bool {
-        self.admitted <= self.promised
+    pub fn is_valid(&self) -> bool {
+        self.admitted <= self.allowed
     }
 }
 
 /// What a mode promises of windows that a fault touches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
+pub enum Guarantee {
     /// Every life of every node has the limit for itself.
-    EachNode,
+    PerNode,
     /// The limit, and what arrives while a count is on its way. A node that dies or stands still takes the counts with it
     /// that have not left it.
-    Once,
+    ClusterWide,
     /// Each side of the cut has the limit for itself.
-    EachSide,
+    PerPartition,
     /// The limit, whatever happens.
-    Never,
+    Strict,
     /// One more limit at most.
-    OneMore,
+    DoubleLimit,
 }
 
 /// What is promised to the clients of `subject` while there is a fault of `kind`, or none.
 #[must_use]
-pub fn promise(subject: Subject, kind: Option<Kind>) -> Promise {
-    match (subject, kind) {
-        (Subject::Local, _) => Promise::EachNode,
-        (Subject::Gossip | Subject::Quota, Some(Kind::Cut)) => Promise::EachSide,
+pub fn guarantee(rule: TestRule, kind: Option<FaultKind>) -> Guarantee {
+    match (rule, kind) {
+        (TestRule::Local, _) => Guarantee::PerNode,
+        (TestRule::Gossip | TestRule::Quota, Some(FaultKind::Partition)) => Guarantee::PerPartition,
         // Set back, a clock brings windows again that were over, and whose counts nobody has any more.
-        (Subject::Gossip, Some(Kind::Step)) => Promise::OneMore,
-        (Subject::Gossip | Subject::Quota, _) => Promise::Once,
+        (TestRule::Gossip, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
+        (TestRule::Gossip | TestRule::Quota, _) => Guarantee::ClusterWide,
         // A clock that differs by more than `bounded.skew` is what the mode assumes not to be.
-        (Subject::Bounded, Some(Kind::Step)) => Promise::OneMore,
-        (Subject::Bounded, _) => Promise::Never,
+        (TestRule::Bounded, Some(FaultKind::LargeSkew)) => Guarantee::DoubleLimit,
+        (TestRule::Bounded, _) => Guarantee::Strict,
     }
 }
 
 /// Holds what was admitted in a window, in order, against the limit and what was wrong meanwhile.
 #[must_use]
-pub fn judge(place: &Place, admissions: &[Admission], spells: &[Spell], stalls: &[Stall]) -> Verdict {
+pub fn check_window(key: &WindowKey, admissions: &[Admission], faults: &[FaultSpan], stalls: &[Stall]) -> WindowResult {
     let used = admissions.first().zip(admissions.last());
     let used = used.map_or(0..=0, |(first, last)| first.sent..=last.arrived);
-    let touches = |spell: &&Spell| spell.from <= *used.end() && *used.start() <= spell.until;
-    let spells: Vec<Spell> = spells.iter().filter(touches).copied().collect();
-    let window = Window {
-        limit: place.subject.limit(),
+    let touches = |span: &&FaultSpan| span.from <= *used.end() && *used.start() <= span.until;
+    let faults: Vec<FaultSpan> = faults.iter().filter(touches).copied().collect();
+    let window = WindowHistory {
+        limit: key.rule.limit(),
         admissions,
-        spells: &spells,
+        faults: &faults,
         stalls,
     };
-    let promises = spells
+    let guarantees = faults
         .iter()
-        .map(|spell| promise(place.subject, Some(spell.kind)));
-    let promised = promises
-        .chain([promise(place.subject, None)])
-        .map(|promise| window.most(promise));
-    Verdict {
+        .map(|span| guarantee(key.rule, Some(span.kind)));
+    let allowed = guarantees
+        .chain([guarantee(key.rule, None)])
+        .map(|guarantee| window.max_admitted(guarantee));
+    WindowResult {
         admitted: count(admissions.iter()),
-        promised: promised.max().unwrap_or_default(),
-        kinds: spells.iter().map(|spell| spell.kind).collect(),
+        allowed: allowed.max().unwrap_or_default(),
+        kinds: faults.iter().map(|span| span.kind).collect(),
     }
 }
 
-struct Window<'a> {
+struct WindowHistory<'a> {
     limit: u64,
     admissions: &'a [Admission],
-    spells: &'a [Spell],
+    faults: &'a [FaultSpan],
     stalls: &'a [Stall],
 }
 
-impl Window<'_> {
+impl WindowHistory<'_> {
     /// The most that may have been admitted.
-    fn most(&self, promise: Promise) -> u64 {
-        match promise {
-            Promise::Never => self.limit,
-            Promise::OneMore => 2 * self.limit,
-            Promise::Once => self.limit + self.on_their_way() + self.taken_along() + self.divided_anew(),
-            Promise::EachSide => 2 * self.limit + self.on_their_way() + self.lives(|_| true) * self.limit,
-            Promise::EachNode => self.by_node(),
+    fn max_admitted(&self, guarantee: Guarantee) -> u64 {
+        match guarantee {
+            Guarantee::Strict => self.limit,
+            Guarantee::DoubleLimit => 2 * self.limit,
+            Guarantee::ClusterWide => self.limit + self.propagation_excess() + self.unreplicated_hits() + self.rebalance_excess(),
+            Guarantee::PerPartition => 2 * self.limit + self.propagation_excess() + self.restarts(|_| true) * self.limit,
+            Guarantee::PerNode => self.per_node_max(),
         }
     }
 
     /// What the nodes admitted, but of none more than the limit in each of its lives.
-    fn by_node(&self) -> u64 {
+    fn per_node_max(&self) -> u64 {
         let nodes: BTreeSet<usize> = self.admissions.iter().map(|one| one.node).collect();
-        let kept = nodes.into_iter().map(|node| {
+        let capped = nodes.into_iter().map(|node| {
             let admitted = count(self.admissions.iter().filter(|one| one.node == node));
-            admitted.min((1 + self.lives(|other| other == node)) * self.limit)
+            admitted.min((1 + self.restarts(|other| other == node)) * self.limit)
         });
-        kept.sum()
+        capped.sum()
     }
 
     /// How long a count may be on its way that a node begins to tell at `instant`.
-    fn reach(&self, instant: u64) -> u64 {
-        let slowest = self.spells.iter().map(|spell| match spell.kind {
-            Kind::Lose => REPAIR,
-            Kind::Delay => 2 * spell.amount.unsigned_abs(),
+    fn propagation_ms(&self, instant: u64) -> u64 {
+        let slowest = self.faults.iter().map(|span| match span.kind {
+            FaultKind::Loss => REPAIR_MS,
+            FaultKind::Delay => 2 * span.amount.unsigned_abs(),
             _ => 0,
         });
-        let reach = REACH + slowest.max().unwrap_or_default();
-        let meanwhile = |stall: &&Stall| {
-            let began = stall.until.saturating_sub(stall.lasted);
-            began <= instant + reach && instant <= stall.until
+        let delay = PROPAGATION_MS + slowest.max().unwrap_or_default();
+        let overlaps = |stall: &&Stall| {
+            let began = stall.until.saturating_sub(stall.duration_ms);
+            began <= instant + delay && instant <= stall.until
         };
-        let stalled = self.stalls.iter().filter(meanwhile).map(|stall| stall.lasted);
-        reach + stalled.sum::<u64>()
+        let stalled = self.stalls.iter().filter(overlaps).map(|stall| stall.duration_ms);
+        delay + stalled.sum::<u64>()
     }
 
     /// What arrived so soon after the last hit of the limit that not all nodes could know of that one.
-    fn on_their_way(&self) -> u64 {
+    fn propagation_excess(&self) -> u64 {
         let limit = usize::try_from(self.limit).expect("a small limit");
         let Some(last) = self.admissions.get(limit.saturating_sub(1)) else {
             return 0;
         };
         let beyond = self.admissions[limit..].iter();
-        count(beyond.take_while(|one| one.arrived <= last.arrived + self.reach(last.arrived)))
+        count(beyond.take_while(|one| one.arrived <= last.arrived + self.propagation_ms(last.arrived)))
     }
 
     /// What a node admitted so shortly before it died or stood still that the others may not know of it.
-    fn taken_along(&self) -> u64 {
-        let ends = self.spells.iter();
-        let ends = ends.filter(|spell| matches!(spell.kind, Kind::Kill | Kind::Pause));
-        let last_moments = |spell: &Spell| {
-            let (from, node) = (spell.from, spell.node);
-            let moments = from.saturating_sub(self.reach(from))..=from;
+    fn unreplicated_hits(&self) -> u64 {
+        let ends = self.faults.iter();
+        let ends = ends.filter(|span| matches!(span.kind, FaultKind::Kill | FaultKind::Pause));
+        let last_moments = |span: &FaultSpan| {
+            let (from, node) = (span.from, span.node);
+            let moments = from.saturating_sub(self.propagation_ms(from))..=from;
             let last = self.admissions.iter();
             count(last.filter(|one| one.node == node && moments.contains(&one.sent)))
         };
@@ -183,16 +183,16 @@ impl Window<'_> {
 
     /// While a node comes or goes, the others hear of that one after the other, and divide what remains by different numbers:
     /// a hit each may be one too many.
-    fn divided_anew(&self) -> u64 {
+    fn rebalance_excess(&self) -> u64 {
         let others = u64::try_from(NODES - 1).expect("few nodes");
-        self.lives(|_| true) * others
+        self.restarts(|_| true) * others
     }
 
     /// How often one of these nodes began a new life.
-    fn lives(&self, is_meant: impl Fn(usize) -> bool) -> u64 {
-        let is_birth = |spell: &Spell| matches!(spell.kind, Kind::Kill | Kind::Restart);
-        let born = |spell: &&Spell| is_birth(spell) && is_meant(spell.node);
-        u64::try_from(self.spells.iter().filter(born).count()).expect("few spells")
+    fn restarts(&self, includes: impl Fn(usize) -> bool) -> u64 {
+        let is_restart = |span: &FaultSpan| matches!(span.kind, FaultKind::Kill | FaultKind::Restart);
+        let is_counted = |span: &&FaultSpan| is_restart(span) && includes(span.node);
+        u64::try_from(self.faults.iter().filter(is_counted).count()).expect("few spells")
     }
 }
 

@@ -11,11 +11,11 @@ use rand::{Rng as _, SeedableRng as _};
 
 /// What can go wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Kind {
+pub enum FaultKind {
     /// Some nodes and the others do not hear each other.
-    Cut,
+    Partition,
     /// Datagrams are lost.
-    Lose,
+    Loss,
     /// Datagrams are late, and overtake each other.
     Delay,
     /// Datagrams arrive twice.
@@ -29,48 +29,48 @@ pub enum Kind {
     /// A process is told to stop, and starts again.
     Restart,
     /// A clock steps, by less than the nodes tolerate.
-    Drift,
+    SmallSkew,
     /// A clock steps by seconds.
-    Step,
+    LargeSkew,
     /// The disk of a node is full.
-    Disk,
+    DiskFull,
     /// A process can open no more files or sockets.
-    Files,
+    FileLimit,
 }
 
-impl Kind {
+impl FaultKind {
     /// All of them.
     pub const ALL: [Self; 12] = [
-        Self::Cut,
-        Self::Lose,
+        Self::Partition,
+        Self::Loss,
         Self::Delay,
         Self::Duplicate,
         Self::Replay,
         Self::Pause,
         Self::Kill,
         Self::Restart,
-        Self::Drift,
-        Self::Step,
-        Self::Disk,
-        Self::Files,
+        Self::SmallSkew,
+        Self::LargeSkew,
+        Self::DiskFull,
+        Self::FileLimit,
     ];
 
     /// Its name in plans.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::Cut => "cut",
-            Self::Lose => "lose",
+            Self::Partition => "cut",
+            Self::Loss => "lose",
             Self::Delay => "delay",
             Self::Duplicate => "duplicate",
             Self::Replay => "replay",
             Self::Pause => "pause",
             Self::Kill => "kill",
             Self::Restart => "restart",
-            Self::Drift => "drift",
-            Self::Step => "step",
-            Self::Disk => "disk",
-            Self::Files => "files",
+            Self::SmallSkew => "drift",
+            Self::LargeSkew => "step",
+            Self::DiskFull => "disk",
+            Self::FileLimit => "files",
         }
     }
 }
@@ -79,7 +79,7 @@ impl Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// What.
-    pub kind: Kind,
+    pub kind: FaultKind,
     /// The node that has it. A cut parts the nodes up to this one from those behind it; what happens to datagrams happens
     /// to those of all nodes.
     pub node: usize,
@@ -89,7 +89,7 @@ pub struct Fault {
 
 /// A fault with its time, in milliseconds since its round began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Move {
+pub struct TimedFault {
     /// When it begins.
     pub from: u64,
     /// When it is over.
@@ -102,7 +102,7 @@ pub struct Move {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
     /// In no order.
-    pub moves: Vec<Move>,
+    pub faults: Vec<TimedFault>,
 }
 
 /// Rounds without an end, all from one seed.
@@ -110,14 +110,14 @@ pub struct Round {
 /// Each kind is dealt once before one comes again. Every second time each has a round to itself, so that one can tell
 /// what it does; else they come together.
 #[derive(Debug)]
-pub struct Plan {
+pub struct FaultPlan {
     rng: StdRng,
     nodes: usize,
-    hand: Vec<Kind>,
+    unused_kinds: Vec<FaultKind>,
     is_single: bool,
 }
 
-impl Plan {
+impl FaultPlan {
     /// Rounds for a cluster of so many nodes. To the first node nothing happens but what happens to the network, so that
     /// somebody has seen the whole run.
     #[must_use]
@@ -125,37 +125,37 @@ impl Plan {
         Self {
             rng: StdRng::seed_from_u64(seed),
             nodes,
-            hand: Vec::new(),
+            unused_kinds: Vec::new(),
             is_single: true,
         }
     }
 
-    fn fault(&mut self, kind: Kind, node: usize) -> Fault {
+    fn fault(&mut self, kind: FaultKind, node: usize) -> Fault {
         let rng = &mut self.rng;
         let amount = match kind {
-            Kind::Lose => rng.random_range(5..=40),
-            Kind::Delay => rng.random_range(20..=200),
-            Kind::Duplicate => rng.random_range(10..=100),
-            Kind::Replay => rng.random_range(100..=1_000),
-            Kind::Drift => rng.random_range(100..=200) * [-1, 1][rng.random_range(0..2)],
-            Kind::Step => rng.random_range(1_500..=8_000) * [-1, 1][rng.random_range(0..2)],
-            Kind::Cut | Kind::Pause | Kind::Kill | Kind::Restart | Kind::Disk | Kind::Files => 0,
+            FaultKind::Loss => rng.random_range(5..=40),
+            FaultKind::Delay => rng.random_range(20..=200),
+            FaultKind::Duplicate => rng.random_range(10..=100),
+            FaultKind::Replay => rng.random_range(100..=1_000),
+            FaultKind::SmallSkew => rng.random_range(100..=200) * [-1, 1][rng.random_range(0..2)],
+            FaultKind::LargeSkew => rng.random_range(1_500..=8_000) * [-1, 1][rng.random_range(0..2)],
+            FaultKind::Partition | FaultKind::Pause | FaultKind::Kill | FaultKind::Restart | FaultKind::DiskFull | FaultKind::FileLimit => 0,
         };
         let node = match kind {
-            Kind::Cut => rng.random_range(0..self.nodes - 1),
+            FaultKind::Partition => rng.random_range(0..self.nodes - 1),
             _ => node,
         };
         Fault { kind, node, amount }
     }
 }
 
-impl Iterator for Plan {
+impl Iterator for FaultPlan {
     type Item = Round;
 
     fn next(&mut self) -> Option<Round> {
-        if self.hand.is_empty() {
-            self.hand = Kind::ALL.to_vec();
-            self.hand.shuffle(&mut self.rng);
+        if self.unused_kinds.is_empty() {
+            self.unused_kinds = FaultKind::ALL.to_vec();
+            self.unused_kinds.shuffle(&mut self.rng);
             self.is_single = !self.is_single;
         }
         let count = if self.is_single {
@@ -166,41 +166,41 @@ impl Iterator for Plan {
         // A process has one trouble at a time.
         let mut nodes: Vec<usize> = (1..self.nodes).collect();
         nodes.shuffle(&mut self.rng);
-        let kinds = self.hand.split_off(self.hand.len().saturating_sub(count));
-        let moves = kinds.into_iter().zip(nodes).map(|(kind, node)| {
+        let kinds = self.unused_kinds.split_off(self.unused_kinds.len().saturating_sub(count));
+        let faults = kinds.into_iter().zip(nodes).map(|(kind, node)| {
             let from = self.rng.random_range(300..3_000);
             let lasts = match kind {
-                Kind::Kill => self.rng.random_range(200..3_000),
+                FaultKind::Kill => self.rng.random_range(200..3_000),
                 _ => self.rng.random_range(2_500..6_000),
             };
-            Move {
+            TimedFault {
                 from,
                 until: from + lasts,
                 fault: self.fault(kind, node),
             }
         });
-        let moves = moves.collect();
-        Some(Round { moves })
+        let faults = faults.collect();
+        Some(Round { faults })
     }
 }
 
 /// The name of the node number `index`.
-pub(super) fn letter(index: usize) -> char {
+pub(super) fn node_letter(index: usize) -> char {
     char::from(b'a' + u8::try_from(index).expect("few nodes"))
 }
 
-impl fmt::Display for Move {
+impl fmt::Display for TimedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Fault { kind, node, amount } = self.fault;
-        let (node, name) = (letter(node), kind.name());
+        let (node, name) = (node_letter(node), kind.name());
         write!(f, "{}..{} {name} {node} {amount}", self.from, self.until)
     }
 }
 
-impl FromStr for Move {
+impl FromStr for TimedFault {
     type Err = String;
 
-    /// What [`Move`] displays.
+    /// What [`TimedFault`] displays.
     fn from_str(text: &str) -> Result<Self, String> {
         let wrong = || format!("`{text}` is no move such as `300..2500 pause c 0`");
         let words: Vec<&str> = text.split_whitespace().collect();
@@ -208,7 +208,7 @@ impl FromStr for Move {
             return Err(wrong());
         };
         let (from, until) = time.split_once("..").ok_or_else(wrong)?;
-        let kind = Kind::ALL.into_iter().find(|kind| kind.name() == name);
+        let kind = FaultKind::ALL.into_iter().find(|kind| kind.name() == name);
         let node = node.bytes().next().and_then(|letter| letter.checked_sub(b'a'));
         Ok(Self {
             from: from.parse().map_err(|_| wrong())?,
@@ -224,7 +224,7 @@ impl FromStr for Move {
 
 impl fmt::Display for Round {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let moves: Vec<String> = self.moves.iter().map(Move::to_string).collect();
+        let moves: Vec<String> = self.faults.iter().map(TimedFault::to_string).collect();
         f.write_str(&moves.join(", "))
     }
 }
@@ -235,7 +235,7 @@ impl FromStr for Round {
     /// What [`Round`] displays: a line, with commas between its moves.
     fn from_str(text: &str) -> Result<Self, String> {
         let moves = text.split(',').map(str::parse).collect::<Result<_, _>>()?;
-        Ok(Self { moves })
+        Ok(Self { faults: moves })
     }
 }
 

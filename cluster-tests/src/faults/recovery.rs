@@ -7,67 +7,67 @@ use hyper::StatusCode;
 use serde_json::Value;
 use tokio::time::sleep;
 
-use super::rules::Subject;
+use super::rules::TestRule;
 use crate::Cluster;
 use crate::host::clock::{Window, now};
 use crate::http_client::fetch;
 
 /// Longest that nodes may need. Bounded mode needs some windows.
-const DEADLINE: u64 = 40_000;
+const DEADLINE_MS: u64 = 40_000;
 /// Between two looks: a look costs each node some milliseconds.
-const PAUSE: Duration = Duration::from_millis(150);
+const POLL_INTERVAL: Duration = Duration::from_millis(150);
 
 /// Milliseconds until each rule was kept as usual again.
-pub type Recovery = BTreeMap<Subject, u64>;
+pub type RecoveryTimes = BTreeMap<TestRule, u64>;
 
 /// Waits until all nodes take requests (local mode), know each other (gossip mode) and have a share (bounded mode).
 ///
 /// # Errors
 /// What is still missing after the deadline.
-pub async fn recover(cluster: &Cluster) -> Result<Recovery, String> {
+pub async fn recover(cluster: &Cluster) -> Result<RecoveryTimes, String> {
     let since = now();
-    let mut recovery = Recovery::new();
+    let mut recovery = RecoveryTimes::new();
     loop {
         let mut missing = None;
-        for subject in [Subject::Local, Subject::Gossip, Subject::Bounded] {
-            if recovery.contains_key(&subject) {
+        for rule in [TestRule::Local, TestRule::Gossip, TestRule::Bounded] {
+            if recovery.contains_key(&rule) {
                 continue;
             }
-            match is_well(subject, cluster).await {
-                Ok(()) => drop(recovery.insert(subject, now() - since)),
-                Err(why) => missing = Some(format!("{}: {why}", subject.name())),
+            match check_recovered(rule, cluster).await {
+                Ok(()) => drop(recovery.insert(rule, now() - since)),
+                Err(why) => missing = Some(format!("{}: {why}", rule.name())),
             }
         }
         let Some(missing) = missing else {
             return Ok(recovery);
         };
-        if now() - since > DEADLINE {
+        if now() - since > DEADLINE_MS {
             return Err(missing);
         }
-        sleep(PAUSE).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-async fn is_well(subject: Subject, cluster: &Cluster) -> Result<(), String> {
+async fn check_recovered(rule: TestRule, cluster: &Cluster) -> Result<(), String> {
     for node in &cluster.nodes {
         let why = |why: String| format!("node {}: {why}", node.id());
-        match subject {
-            Subject::Local => {
-                let answer = fetch(node.admin(), "/readyz").await;
-                let answer = answer.map_err(|error| why(format!("{error:#}")))?;
-                if answer.status != StatusCode::OK {
-                    return Err(why(String::from_utf8_lossy(&answer.body).into_owned()));
+        match rule {
+            TestRule::Local => {
+                let response = fetch(node.admin(), "/readyz").await;
+                let response = response.map_err(|error| why(format!("{error:#}")))?;
+                if response.status != StatusCode::OK {
+                    return Err(why(String::from_utf8_lossy(&response.body).into_owned()));
                 }
             }
-            Subject::Gossip | Subject::Quota => {
+            TestRule::Gossip | TestRule::Quota => {
                 let live = node.peers("live").await.map_err(why)?;
                 if live.len() + 1 != cluster.nodes.len() {
                     return Err(why(format!("sees only {live:?}")));
                 }
             }
-            Subject::Bounded => {
-                let length = Duration::from_millis(subject.length());
-                node.has_share(Window::in_progress(length)).await.map_err(why)?;
+            TestRule::Bounded => {
+                let length = Duration::from_millis(rule.window_ms());
+                node.has_share(Window::current(length)).await.map_err(why)?;
             }
         }
     }
@@ -75,11 +75,11 @@ async fn is_well(subject: Subject, cluster: &Cluster) -> Result<(), String> {
 }
 
 /// Waits until all nodes name the same total for each counter that they share, and gives that of `client` under
-/// [`Subject::Quota`].
+/// [`TestRule::Quota`].
 ///
 /// # Errors
 /// What differs after the deadline.
-pub async fn agree(cluster: &Cluster, client: &str) -> Result<u64, String> {
+pub async fn await_agreement(cluster: &Cluster, client: &str) -> Result<u64, String> {
     eventually(async || totals(cluster, client).await).await
 }
 
@@ -88,7 +88,7 @@ pub(super) async fn eventually<T>(probe: impl AsyncFn() -> Result<T, String>) ->
     let since = now();
     loop {
         match probe().await {
-            Err(_) if now() - since <= DEADLINE / 4 => sleep(PAUSE).await,
+            Err(_) if now() - since <= DEADLINE_MS / 4 => sleep(POLL_INTERVAL).await,
             result => return result,
         }
     }
@@ -102,11 +102,11 @@ async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
         let view = node.json("/v1/limits?limit=1000").await?;
         let limits = view["limits"].as_array().ok_or("/v1/limits: no list")?;
         let text = |limit: &Value, field: &str| limit[field].as_str().unwrap_or_default().to_owned();
-        let rules = [Subject::Gossip, Subject::Bounded, Subject::Quota].map(Subject::name);
+        let rules = [TestRule::Gossip, TestRule::Bounded, TestRule::Quota].map(TestRule::name);
         let shared = limits
             .iter()
             .filter(|limit| rules.iter().any(|rule| limit["rule"] == *rule));
-        let of = |limit| {
+        let counter_key = |limit| {
             (
                 text(limit, "rule"),
                 text(limit, "window_start"),
@@ -115,10 +115,10 @@ async fn totals(cluster: &Cluster, client: &str) -> Result<u64, String> {
         };
         // A node that heard of a client by gossip knows only its hash.
         let named = shared.clone().find(|limit| limit["name"] == client);
-        key = key.or(named.map(of));
+        key = key.or(named.map(counter_key));
         views.push(
             shared
-                .filter_map(|limit| Some((of(limit), limit["total"].as_u64()?)))
+                .filter_map(|limit| Some((counter_key(limit), limit["total"].as_u64()?)))
                 .collect(),
         );
     }

@@ -2,7 +2,7 @@
 
 /// A rule of the cluster. Its name is the path that it limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Subject {
+pub enum TestRule {
     /// Each node counts alone.
     Local,
     /// One limit, by what nodes tell each other.
@@ -14,7 +14,7 @@ pub enum Subject {
     Quota,
 }
 
-impl Subject {
+impl TestRule {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Local, Self::Gossip, Self::Bounded, Self::Quota];
 
@@ -41,7 +41,7 @@ impl Subject {
 
     /// How long a window lasts, in milliseconds.
     #[must_use]
-    pub fn length(self) -> u64 {
+    pub fn window_ms(self) -> u64 {
         match self {
             Self::Quota => 3_600_000,
             _ => 4_000,
@@ -50,13 +50,13 @@ impl Subject {
 
     /// The start of the window in which `instant` is.
     #[must_use]
-    pub fn window(self, instant: u64) -> u64 {
-        instant / self.length() * self.length()
+    pub fn window_start(self, instant: u64) -> u64 {
+        instant / self.window_ms() * self.window_ms()
     }
 
     /// Its route and its rule.
     pub(super) fn yaml(self) -> (String, String) {
-        let (name, limit, seconds) = (self.name(), self.limit(), self.length() / 1_000);
+        let (name, limit, seconds) = (self.name(), self.limit(), self.window_ms() / 1_000);
         let mode = if self == Self::Quota { "gossip" } else { name };
         (
             format!("- {{name: {name}, path_prefix: /{name}, upstream: default}}\n"),

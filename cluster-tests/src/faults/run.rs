@@ -11,57 +11,57 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-use super::history::{Admission, Place};
-use super::injection::Injuries;
-use super::limit_kinds::{self, Clients};
+use super::history::{Admission, WindowKey};
+use super::injection::FaultInjector;
+use super::limit_kinds::{self, RoundClients};
 use super::load::Load;
-use super::oracle::{Spell, Stall, judge};
-use super::plan::{Kind, Round, letter};
-use super::recovery::{Recovery, agree, recover};
+use super::oracle::{FaultSpan, Stall, check_window};
+use super::plan::{FaultKind, Round, node_letter};
+use super::recovery::{RecoveryTimes, await_agreement, recover};
 use super::report::Report;
-use super::rules::Subject;
+use super::rules::TestRule;
 use crate::admin::{json, metric};
-use crate::cluster::builder::DISK_PLACE;
-use crate::host::clock::{at, now};
+use crate::cluster::builder::DISK_MARKER;
+use crate::host::clock::{wait_until_ms, now};
 use crate::{Cluster, binary};
 
 pub use super::plan::NODES;
 
 /// The furthest that a clock is set, in milliseconds.
-const STEP_MAX: u64 = 10_000;
+const SKEW_MAX_MS: u64 = 10_000;
 /// A disk that the access log of a round does not fill.
 const DISK_BYTES: usize = 4 << 20;
 const ACCESS_LOG: &str = "access";
 /// How often the first node is asked about windows that are over: some times in each.
 const AUDIT_INTERVAL: Duration = Duration::from_millis(900);
 /// How long after a window its nodes judge it: `sync.max_clock_skew`, and a moment.
-const AUDITED: u64 = 11_000;
+const AUDIT_DELAY_MS: u64 = 11_000;
 /// How long it is remembered that the machine let nobody work, in milliseconds: longer than a round and a window.
-const STALLS_KEPT: u64 = 120_000;
+const STALL_RETENTION_MS: u64 = 120_000;
 /// Rounds from which on memory and open files are compared: it takes some until all has been in use once.
-const SETTLED: usize = 12;
+const WARMUP_ROUNDS: usize = 12;
 /// How much more memory, in kilobytes, and how many more files the first node may hold at the end than it did then.
 const GROWTH_MAX: [u64; 2] = [16_384, 32];
 
 /// A cluster in trouble.
 #[derive(Debug)]
-pub struct Run {
+pub struct FaultRun {
     cluster: Cluster,
     load: Load,
-    injuries: Injuries,
-    spells: Vec<Spell>,
+    injector: FaultInjector,
+    fault_spans: Vec<FaultSpan>,
     stalls: Vec<Stall>,
-    /// By window: how far over the limit the first node says that clients of [`Subject::Gossip`] went.
-    told: Arc<Mutex<BTreeMap<u64, f64>>>,
-    listening: JoinHandle<()>,
+    /// By window: how far over the limit the first node says that clients of [`TestRule::Gossip`] went.
+    reported_excess: Arc<Mutex<BTreeMap<u64, f64>>>,
+    audit_task: JoinHandle<()>,
     /// The windows of which it has to say so, and by how much.
-    over: Vec<(u64, f64)>,
+    expected_excess: Vec<(u64, f64)>,
     report: Report,
     /// Holds the clocks.
-    _folder: TempDir,
+    _clock_dir: TempDir,
 }
 
-impl Run {
+impl FaultRun {
     /// Starts the nodes. The wire's choices follow from `seed`.
     ///
     /// # Panics
@@ -70,13 +70,13 @@ impl Run {
         Self::start_with(seed, |yaml| yaml).await
     }
 
-    /// Like [`Run::start`], with a configuration that was changed by `change`.
+    /// Like [`FaultRun::start`], with a configuration that was changed by `change`.
     ///
     /// # Panics
     /// They do not form a cluster.
     pub async fn start_with(seed: u64, change: impl Fn(String) -> String) -> Self {
         let folder = tempfile::tempdir().expect("the temporary directory is writable");
-        let injuries = Injuries::new(NODES, folder.path());
+        let injector = FaultInjector::new(NODES, folder.path());
         let mut builder = Cluster::with_limit(1)
             .unlimited()
             .nodes(NODES)
@@ -84,80 +84,80 @@ impl Run {
             .drain_delay("500ms")
             .on_hosts(NODES)
             .disks(DISK_BYTES)
-            .wired(seed)
+            .with_proxy(seed)
             .config(&change(configuration()));
         let key = String::from_utf8(binary::run(&["keygen"]).stdout).expect("a key is text");
-        for (node, clock) in injuries.clocks().iter().enumerate() {
+        for (node, clock) in injector.clocks().iter().enumerate() {
             let mut environment = clock.environment();
             environment.push(("WEIR_GOSSIP_KEY".to_owned(), key.trim_end().to_owned()));
             builder = builder.environment(node, environment);
         }
         let cluster = builder.start().await;
-        cluster.wire().record();
-        let told = Arc::new(Mutex::new(BTreeMap::new()));
-        let listening = tokio::spawn(listen(cluster.nodes[0].admin(), Arc::clone(&told)));
+        cluster.proxy().record();
+        let reported = Arc::new(Mutex::new(BTreeMap::new()));
+        let audit_task = tokio::spawn(poll_audit(cluster.nodes[0].admin(), Arc::clone(&reported)));
         let mut run = Self {
             load: Load::start(&cluster.nodes, &cluster.upstream),
             cluster,
-            injuries,
-            spells: Vec::new(),
+            injector,
+            fault_spans: Vec::new(),
             stalls: Vec::new(),
-            told,
-            listening,
-            over: Vec::new(),
+            reported_excess: reported,
+            audit_task,
+            expected_excess: Vec::new(),
             report: Report::default(),
-            _folder: folder,
+            _clock_dir: folder,
         };
         if let Err(why) = recover(&run.cluster).await {
-            run.found(&format!("not well before any fault: {why}"), &Round::default());
+            run.add_violation(&format!("not well before any fault: {why}"), &Round::default());
         }
         run
     }
 
     /// Carries out the moves of `round`, waits until the cluster has recovered from them, and judges what was admitted.
-    pub async fn carry_out(&mut self, round: &Round) {
+    pub async fn run_round(&mut self, round: &Round) {
         self.report.rounds += 1;
-        self.load.begin(self.report.rounds);
-        let clients = Clients::start(&self.cluster, self.report.rounds, round).await;
+        self.load.begin_round(self.report.rounds);
+        let clients = RoundClients::start(&self.cluster, self.report.rounds, round).await;
         let began = now();
-        let begins = round.moves.iter().map(|one| (one.from, true, one.fault));
-        let ends = round.moves.iter().map(|one| (one.until, false, one.fault));
+        let begins = round.faults.iter().map(|one| (one.from, true, one.fault));
+        let ends = round.faults.iter().map(|one| (one.until, false, one.fault));
         let mut events: Vec<_> = begins.chain(ends).collect();
         events.sort_by_key(|(time, ..)| *time);
         for (time, begins, fault) in events {
-            at(began + time).await;
+            wait_until_ms(began + time).await;
             if begins {
-                self.injuries.begin(fault, &mut self.cluster, &self.load).await;
+                self.injector.begin(fault, &mut self.cluster, &self.load).await;
             } else {
-                self.injuries.end(fault, &mut self.cluster, &self.load).await;
+                self.injector.end(fault, &mut self.cluster, &self.load).await;
             }
         }
-        if round.moves.is_empty() {
-            at(began + 2 * Subject::Gossip.length()).await;
+        if round.faults.is_empty() {
+            wait_until_ms(began + 2 * TestRule::Gossip.window_ms()).await;
         }
         let recovery = match recover(&self.cluster).await {
             Ok(recovery) => recovery,
             Err(why) => {
-                self.found(&format!("needs help: {why}"), round);
-                Recovery::new()
+                self.add_violation(&format!("needs help: {why}"), round);
+                RecoveryTimes::new()
             }
         };
-        self.remember(round, began);
-        let kinds = round.moves.iter().map(|one| one.fault.kind);
-        self.report.recovered(kinds, &recovery);
+        self.record_spans(round, began);
+        let kinds = round.faults.iter().map(|one| one.fault.kind);
+        self.report.record_recovery(kinds, &recovery);
         for violation in clients.finish(&self.cluster, round).await {
-            self.found(&violation, round);
+            self.add_violation(&violation, round);
         }
-        self.question(round, began).await;
+        self.check_round(round, began).await;
     }
 
     /// What was wrong, and until when: all of it until the cluster had recovered, since the nodes have to find each other again
     /// first.
-    fn remember(&mut self, round: &Round, began: u64) {
+    fn record_spans(&mut self, round: &Round, began: u64) {
         let recovered = now();
-        for one in &round.moves {
+        for one in &round.faults {
             let fault = one.fault;
-            self.spells.push(Spell {
+            self.fault_spans.push(FaultSpan {
                 kind: fault.kind,
                 node: fault.node,
                 amount: fault.amount,
@@ -168,23 +168,23 @@ impl Run {
     }
 
     /// Asks nodes and clients what became of the round that began at `began`.
-    async fn question(&mut self, round: &Round, began: u64) {
-        if !self.load.hold().await {
-            self.found("requests are never answered", round);
+    async fn check_round(&mut self, round: &Round, began: u64) {
+        if !self.load.drain().await {
+            self.add_violation("requests are never answered", round);
         }
-        let client = self.load.client(Subject::Quota);
-        let admitted = self.load.ledger().admitted(Subject::Quota, &client);
+        let client = self.load.client(TestRule::Quota);
+        let admitted = self.load.history().admitted(TestRule::Quota, &client);
         let admitted = u64::try_from(admitted).expect("few requests");
-        match agree(&self.cluster, &client).await {
-            Err(why) => self.found(&format!("the nodes disagree: {why}"), round),
+        match await_agreement(&self.cluster, &client).await {
+            Err(why) => self.add_violation(&format!("the nodes disagree: {why}"), round),
             Ok(total) => {
                 // What a node was about to tell when it was killed is lost.
-                let is_lossy = round.moves.iter().any(|one| one.fault.kind == Kind::Kill);
+                let is_lossy = round.faults.iter().any(|one| one.fault.kind == FaultKind::Kill);
                 // Nodes name what is counted in the present hour, and their clocks may have been ahead.
-                let hour = |instant| Subject::Quota.window(instant);
-                let is_one_window = hour(began) == hour(now() + STEP_MAX);
+                let hour = |instant| TestRule::Quota.window_start(instant);
+                let is_one_window = hour(began) == hour(now() + SKEW_MAX_MS);
                 if total < admitted && is_one_window && !is_lossy {
-                    self.found(
+                    self.add_violation(
                         &format!("the nodes know {total} of {admitted} hits of {client}"),
                         round,
                     );
@@ -192,120 +192,120 @@ impl Run {
             }
         }
         // The window that is in progress is judged after the next round.
-        self.stalls.retain(|stall| stall.until + STALLS_KEPT > now());
+        self.stalls.retain(|stall| stall.until + STALL_RETENTION_MS > now());
         self.stalls.extend(self.load.take_stalls());
-        let (closed, absurd) = {
-            let mut ledger = self.load.ledger();
-            (ledger.close(now()), std::mem::take(&mut ledger.absurd))
+        let (closed, contradictions) = {
+            let mut history = self.load.history();
+            (history.take_completed(now()), std::mem::take(&mut history.contradictions))
         };
-        for what in absurd {
-            self.found(&what, round);
+        for message in contradictions {
+            self.add_violation(&message, round);
         }
-        for (place, admissions) in closed {
-            self.judge(&place, &admissions, round);
+        for (key, admissions) in closed {
+            self.check_window(&key, &admissions, round);
         }
         for node in 0..NODES {
-            self.cluster.network().host(node).disk().empty(ACCESS_LOG);
+            self.cluster.network().host(node).disk().truncate(ACCESS_LOG);
         }
         let process = self.cluster.nodes[0].process();
         let usage = [process.resident_kilobytes(), process.open_files()];
-        self.report.usage.push(usage);
+        self.report.resource_usage.push(usage);
     }
 
-    fn judge(&mut self, place: &Place, admissions: &[Admission], round: &Round) {
-        let verdict = judge(place, admissions, &self.spells, &self.stalls);
-        self.report.judged(place.subject, &verdict);
-        let limit = place.subject.limit();
-        let Place {
-            subject,
+    fn check_window(&mut self, key: &WindowKey, admissions: &[Admission], round: &Round) {
+        let result = check_window(key, admissions, &self.fault_spans, &self.stalls);
+        self.report.record_window(key.rule, &result);
+        let limit = key.rule.limit();
+        let WindowKey {
+            rule,
             client,
             window,
-        } = place;
-        if !verdict.is_kept() {
-            let (admitted, promised) = (verdict.admitted, verdict.promised);
-            let (name, by_node) = (subject.name(), by_node(admissions));
-            let what = format!(
+        } = key;
+        if !result.is_valid() {
+            let (admitted, promised) = (result.admitted, result.allowed);
+            let (name, by_node) = (rule.name(), node_summary(admissions));
+            let message = format!(
                 "over: {name} admitted {admitted} to {client} in the window at {window} ({by_node}); promised were {promised}, the limit is {limit}"
             );
-            self.found(&what, round);
+            self.add_violation(&message, round);
         }
         // Who was killed, or lived through a window twice, tells the others less than it admitted.
-        let tells_less = [Kind::Kill, Kind::Step]
+        let underreports = [FaultKind::Kill, FaultKind::LargeSkew]
             .iter()
-            .any(|kind| verdict.kinds.contains(kind));
-        if *subject == Subject::Gossip && verdict.admitted > limit && !tells_less {
-            let excess = f64::from(u32::try_from(verdict.admitted - limit).expect("few requests"));
+            .any(|kind| result.kinds.contains(kind));
+        if *rule == TestRule::Gossip && result.admitted > limit && !underreports {
+            let excess = f64::from(u32::try_from(result.admitted - limit).expect("few requests"));
             let limit = f64::from(u32::try_from(limit).expect("a small limit"));
-            self.over.push((*window, excess / limit));
+            self.expected_excess.push((*window, excess / limit));
         }
     }
 
     /// Ends the run, and says what came out.
     pub async fn finish(mut self) -> Report {
-        self.is_told().await;
-        self.listening.abort();
-        self.is_flat();
+        self.check_audit().await;
+        self.audit_task.abort();
+        self.check_leaks();
         for node in 0..NODES {
             let log = self.cluster.nodes[node].log();
             if let Some(line) = log.lines().find(|line| line.contains("panicked at")) {
-                self.found(line, &Round::default());
+                self.add_violation(line, &Round::default());
             }
         }
-        self.injuries.count_datagrams(&self.cluster);
-        self.report.happened = self.injuries.happened().clone();
-        if !self.report.found.is_empty() {
+        self.injector.count_datagrams(&self.cluster);
+        self.report.confirmed = self.injector.confirmed().clone();
+        if !self.report.violations.is_empty() {
             self.report.logs = Some(self.cluster.keep_logs());
         }
         self.report
     }
 
     /// Whether the first node has said of each window that was over how far it was.
-    async fn is_told(&mut self) {
-        let Some(last) = self.over.iter().map(|(window, _)| *window).max() else {
+    async fn check_audit(&mut self) {
+        let Some(last) = self.expected_excess.iter().map(|(window, _)| *window).max() else {
             return;
         };
-        at(last + Subject::Gossip.length() + AUDITED + 1_000).await;
-        for (window, excess) in std::mem::take(&mut self.over) {
-            let told = self.told.lock().map(|told| told.get(&window).copied());
-            let told = told.expect("no holder of this lock panics");
+        wait_until_ms(last + TestRule::Gossip.window_ms() + AUDIT_DELAY_MS + 1_000).await;
+        for (window, excess) in std::mem::take(&mut self.expected_excess) {
+            let reported = self.reported_excess.lock().map(|reported| reported.get(&window).copied());
+            let reported = reported.expect("no holder of this lock panics");
             // It may know of more: hits that were counted and did not reach the upstream.
-            if told.is_none_or(|told| told + 0.001 < excess) {
-                let what =
-                    format!("weir_window_excess_ratio was {told:?} for the window at {window}, not {excess}");
-                self.found(&what, &Round::default());
+            if reported.is_none_or(|reported| reported + 0.001 < excess) {
+                let message =
+                    format!("weir_window_excess_ratio was {reported:?} for the window at {window}, not {excess}");
+                self.add_violation(&message, &Round::default());
             }
         }
     }
 
     /// Whether memory and files are no more than they were.
-    fn is_flat(&mut self) {
-        let usage = &self.report.usage;
-        let (Some(&settled), Some(&last)) = (usage.get(SETTLED), usage.last()) else {
+    fn check_leaks(&mut self) {
+        let usage = &self.report.resource_usage;
+        let (Some(&settled), Some(&last)) = (usage.get(WARMUP_ROUNDS), usage.last()) else {
             return;
         };
         if (0..2).any(|which| last[which] > settled[which] + GROWTH_MAX[which]) {
-            let what = format!("memory in kB and open files grew from {settled:?} to {last:?}");
-            self.found(&what, &Round::default());
+            let message = format!("memory in kB and open files grew from {settled:?} to {last:?}");
+            self.add_violation(&message, &Round::default());
         }
     }
 
     /// Says at once what was found, so that a long run can be broken off.
-    fn found(&mut self, what: &str, round: &Round) {
-        let what = format!("round {}: {what}\n    moves: {round}", self.report.rounds);
+    fn add_violation(&mut self, message: &str, round: &Round) {
+        let message = format!("round {}: {message}\n    moves: {round}", self.report.rounds);
         // Not by `eprintln`, which the test harness keeps to itself until the end.
-        let _ = writeln!(std::io::stderr(), "{what}");
-        self.report.found.push(what);
+        let _ = writeln!(std::io::stderr(), "{message}");
+        self.report.violations.push(message);
     }
 }
 
 /// How many each node admitted, and in which milliseconds of the clock of the upstream.
-fn by_node(admissions: &[Admission]) -> String {
+fn node_summary(admissions: &[Admission]) -> String {
     let mut nodes: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
     for one in admissions {
         nodes.entry(one.node).or_default().push(one.arrived);
     }
     let spans = nodes.iter().map(|(node, arrivals)| {
-        let (count, node) = (arrivals.len(), letter(*node));
+        let (count, node) = (arrivals.len(), node_letter(*node));
         let span = arrivals.first().zip(arrivals.last());
         span.map_or_else(String::new, |(first, last)| {
             format!("{node} {count} in {first}..{last}")
@@ -316,7 +316,7 @@ fn by_node(admissions: &[Admission]) -> String {
 
 /// Gathers what a node says of windows that are over, for ever: by the metric, which does not say of which window it is, and
 /// `/v1/audit`, which does.
-async fn listen(admin: SocketAddr, told: Arc<Mutex<BTreeMap<u64, f64>>>) {
+async fn poll_audit(admin: SocketAddr, reported: Arc<Mutex<BTreeMap<u64, f64>>>) {
     loop {
         sleep(AUDIT_INTERVAL).await;
         let ratio = metric(admin, "weir_window_excess_ratio", "rule=\"gossip\"").await;
@@ -333,20 +333,20 @@ async fn listen(admin: SocketAddr, told: Arc<Mutex<BTreeMap<u64, f64>>>) {
                 is_same.then(|| u64::try_from(start.as_millisecond()).ok())?
             });
         if let Some(window) = window {
-            let mut told = told.lock().expect("no holder of this lock panics");
-            let most = told.entry(window).or_default();
+            let mut reported = reported.lock().expect("no holder of this lock panics");
+            let most = reported.entry(window).or_default();
             *most = ratio.max(*most);
         }
     }
 }
 
 fn configuration() -> String {
-    let windows = Subject::ALL.into_iter().map(Subject::yaml);
+    let windows = TestRule::ALL.into_iter().map(TestRule::yaml);
     let (routes, rules): (String, String) = windows.chain(limit_kinds::yaml()).unzip();
     format!(
         "bounded: {{skew: 500ms, retire_on_restart: true}}\n\
-         limits: {{snapshot: {{path: {DISK_PLACE}/counts, interval: 1s}}}}\n\
-         access_log: {{format: json, path: {DISK_PLACE}/{ACCESS_LOG}}}\n\
+         limits: {{snapshot: {{path: {DISK_MARKER}/counts, interval: 1s}}}}\n\
+         access_log: {{format: json, path: {DISK_MARKER}/{ACCESS_LOG}}}\n\
          routes:\n{routes}rules:\n{rules}"
     )
 }

@@ -18,41 +18,41 @@ use tokio::sync::oneshot;
 use super::sender::DATAGRAM_BYTES_MAX;
 
 /// Datagrams that a tape holds, some megabytes of them.
-const TAPE_MAX: usize = 4_000;
+const RECORDED_MAX: usize = 4_000;
 
 /// The wire of one cluster. Dropping it cuts it for good.
 #[derive(Debug)]
-pub struct Wire {
+pub struct GossipProxy {
     shared: Arc<Shared>,
     address: IpAddr,
     /// The runtime of its thread.
     runtime: Handle,
     /// Ends the thread when it is dropped.
-    _end: oneshot::Sender<()>,
+    _shutdown: oneshot::Sender<()>,
 }
 
 /// What becomes of the datagrams that no cut stops.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Weather {
+pub struct Impairment {
     /// The share that is lost.
     pub loss: f64,
     /// The share that arrives twice.
     pub duplication: f64,
     /// How long each is on its way at least.
-    pub distance: Duration,
+    pub latency: Duration,
     /// The longest that one takes beyond that. Each takes a part of it at random, so that they overtake each other.
-    pub delay: Duration,
+    pub jitter: Duration,
 }
 
 /// What passed, and what did not.
 #[derive(Clone, Debug, Default)]
-pub struct Traffic {
+pub struct ProxyStats {
     /// Datagrams that went through.
-    pub passed: u64,
+    pub forwarded: u64,
     /// Datagrams that were lost at random.
     pub lost: u64,
     /// Datagrams that a cut stopped.
-    pub cut: u64,
+    pub blocked: u64,
     /// Datagrams that were held up.
     pub delayed: u64,
     /// Datagrams that went through twice.
@@ -60,14 +60,14 @@ pub struct Traffic {
     /// Datagrams that were sent again from the tape.
     pub replayed: u64,
     /// Bytes of the largest datagram that any node sent.
-    pub largest: usize,
+    pub largest_bytes: usize,
     /// How many a cluster without a key sent of each channel: frames, whole messages, fragments.
     pub channels: [u64; 3],
 }
 
 /// A datagram that was recorded.
 #[derive(Clone, Debug)]
-pub struct Recorded {
+pub struct RecordedDatagram {
     /// The node that sent it, by the address that it binds.
     pub from: SocketAddr,
     /// The node that it was sent to.
@@ -83,31 +83,31 @@ struct Shared {
 #[derive(Debug)]
 struct State {
     rng: StdRng,
-    weather: Weather,
-    island: Vec<SocketAddr>,
-    blocked: Option<[SocketAddr; 2]>,
+    impairment: Impairment,
+    isolated: Vec<SocketAddr>,
+    blocked_link: Option<[SocketAddr; 2]>,
     bytes_max: usize,
-    traffic: Traffic,
-    tape: Option<Tape>,
+    stats: ProxyStats,
+    recording: Option<Recording>,
     /// The socket of the wire that stands for the node which is bound to an address.
-    ends: BTreeMap<SocketAddr, Arc<UdpSocket>>,
+    sockets: BTreeMap<SocketAddr, Arc<UdpSocket>>,
 }
 
 /// Datagrams that passed: each as likely to be here as any other, however long ago it was.
 #[derive(Debug, Default)]
-struct Tape {
-    datagrams: Vec<Recorded>,
-    heard: usize,
+struct Recording {
+    datagrams: Vec<RecordedDatagram>,
+    total: usize,
 }
 
 /// How a datagram goes on.
-struct Passage {
+struct Delivery {
     sender: Arc<UdpSocket>,
     /// How long each copy of it takes.
-    copies: Vec<Duration>,
+    delays: Vec<Duration>,
 }
 
-impl Wire {
+impl GossipProxy {
     /// A wire on loopback on which nothing is lost, and whose choices follow from `seed`.
     ///
     /// # Panics
@@ -125,27 +125,27 @@ impl Wire {
     pub fn at(address: IpAddr, seed: u64) -> Self {
         let state = State {
             rng: StdRng::seed_from_u64(seed),
-            weather: Weather::default(),
-            island: Vec::new(),
-            blocked: None,
+            impairment: Impairment::default(),
+            isolated: Vec::new(),
+            blocked_link: None,
             bytes_max: usize::MAX,
-            traffic: Traffic::default(),
-            tape: None,
-            ends: BTreeMap::new(),
+            stats: ProxyStats::default(),
+            recording: None,
+            sockets: BTreeMap::new(),
         };
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime needs some files");
         let handle = runtime.handle().clone();
-        let (end, is_over) = oneshot::channel();
+        let (end, shutdown) = oneshot::channel();
         // The sender says nothing: it is dropped, and with it ends all that the runtime does.
-        std::thread::spawn(move || drop(runtime.block_on(is_over)));
+        std::thread::spawn(move || drop(runtime.block_on(shutdown)));
         Self {
             shared: Arc::new(Shared {
                 state: Mutex::new(state),
             }),
             address,
             runtime: handle,
-            _end: end,
+            _shutdown: end,
         }
     }
 
@@ -161,31 +161,31 @@ impl Wire {
             .expect("a socket can be non-blocking");
         let socket = Arc::new(UdpSocket::from_std(socket).expect("the runtime of the wire is entered"));
         let advertised = socket.local_addr().expect("a bound socket has an address");
-        self.shared.state().ends.insert(node, Arc::clone(&socket));
+        self.shared.state().sockets.insert(node, Arc::clone(&socket));
         let shared = Arc::clone(&self.shared);
         self.runtime
-            .spawn(async move { shared.pass_on(&socket, node).await });
+            .spawn(async move { shared.forward(&socket, node).await });
         advertised
     }
 
     /// Loses this share of all datagrams from now on.
-    pub fn lose(&self, share: f64) {
-        self.shared.state().weather.loss = share;
+    pub fn set_loss(&self, share: f64) {
+        self.shared.state().impairment.loss = share;
     }
 
     /// What becomes of datagrams from now on.
-    pub fn set_weather(&self, weather: Weather) {
-        self.shared.state().weather = weather;
+    pub fn set_impairment(&self, impairment: Impairment) {
+        self.shared.state().impairment = impairment;
     }
 
-    /// Cuts the nodes that are bound to `island` off from all others, and mends every earlier cut.
-    pub fn cut_off(&self, island: &[SocketAddr]) {
-        self.shared.state().island = island.to_vec();
+    /// Cuts the nodes that are bound to `isolated` off from all others, and mends every earlier cut.
+    pub fn partition(&self, isolated: &[SocketAddr]) {
+        self.shared.state().isolated = isolated.to_vec();
     }
 
     /// Drops the datagrams between the two nodes that are bound to `link`, or no longer.
     pub fn block(&self, link: Option<[SocketAddr; 2]>) {
-        self.shared.state().blocked = link;
+        self.shared.state().blocked_link = link;
     }
 
     /// Drops datagrams of more than `bytes`.
@@ -193,9 +193,9 @@ impl Wire {
         self.shared.state().bytes_max = bytes;
     }
 
-    /// Keeps datagrams from now on, for [`Wire::replay`].
+    /// Keeps datagrams from now on, for [`GossipProxy::replay`].
     pub fn record(&self) {
-        self.shared.state().tape = Some(Tape::default());
+        self.shared.state().recording = Some(Recording::default());
     }
 
     /// Sends `count` of the recorded datagrams again, as if from the nodes that sent them: half of them to whom they were
@@ -203,26 +203,26 @@ impl Wire {
     pub fn replay(&self, count: usize) {
         let shared = Arc::clone(&self.shared);
         self.runtime.spawn(async move {
-            let again = shared.state().rewind(count);
-            for (sender, taped) in again {
+            let again = shared.state().sample_replays(count);
+            for (sender, entry) in again {
                 // What a node does not take in is lost, as on any network.
-                let _ = sender.send_to(&taped.datagram, taped.to).await;
+                let _ = sender.send_to(&entry.datagram, entry.to).await;
             }
         });
     }
 
     /// Ends the recording, and gives what it holds.
     #[must_use]
-    pub fn recorded(&self) -> Vec<Recorded> {
-        let tape = self.shared.state().tape.take();
-        tape.map_or_else(Vec::new, |tape| tape.datagrams)
+    pub fn take_recorded(&self) -> Vec<RecordedDatagram> {
+        let recording = self.shared.state().recording.take();
+        recording.map_or_else(Vec::new, |recording| recording.datagrams)
     }
 
-    /// Sends `recorded` again, each datagram from where it came to where it went. Some hundred at once are more than a
+    /// Sends `take_recorded` again, each datagram from where it came to where it went. Some hundred at once are more than a
     /// node takes in.
-    pub async fn repeat(&self, recorded: &[Recorded]) {
-        for Recorded { from, to, datagram } in recorded {
-            let sender = self.shared.state().ends.get(from).cloned();
+    pub async fn resend(&self, recorded: &[RecordedDatagram]) {
+        for RecordedDatagram { from, to, datagram } in recorded {
+            let sender = self.shared.state().sockets.get(from).cloned();
             if let Some(sender) = sender {
                 // What the node does not take in is lost, as on any network.
                 let _ = sender.send_to(datagram, to).await;
@@ -232,8 +232,8 @@ impl Wire {
 
     /// What passed so far.
     #[must_use]
-    pub fn traffic(&self) -> Traffic {
-        self.shared.state().traffic.clone()
+    pub fn stats(&self) -> ProxyStats {
+        self.shared.state().stats.clone()
     }
 }
 
@@ -243,19 +243,19 @@ impl Shared {
     }
 
     /// Passes on to `node` what arrives at `end`.
-    async fn pass_on(&self, end: &UdpSocket, node: SocketAddr) {
+    async fn forward(&self, socket: &UdpSocket, node: SocketAddr) {
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
             // An error is the echo of an earlier datagram to a node that is down.
-            let Ok((length, from)) = end.recv_from(&mut buffer).await else {
+            let Ok((length, from)) = socket.recv_from(&mut buffer).await else {
                 continue;
             };
             let datagram = &buffer[..length];
-            let passage = self.state().judge(datagram, from, node);
-            let Some(Passage { sender, copies }) = passage else {
+            let delivery = self.state().plan_delivery(datagram, from, node);
+            let Some(Delivery { sender, delays }) = delivery else {
                 continue;
             };
-            for delay in copies {
+            for delay in delays {
                 if delay.is_zero() {
                     // What the node does not take in is lost, as on any network.
                     let _ = sender.send_to(datagram, node).await;
@@ -273,75 +273,75 @@ impl Shared {
 
 impl State {
     /// How a datagram goes on, if it does.
-    fn judge(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Passage> {
-        let sender = Arc::clone(self.ends.get(&from)?);
-        self.traffic.largest = self.traffic.largest.max(datagram.len());
+    fn plan_delivery(&mut self, datagram: &[u8], from: SocketAddr, to: SocketAddr) -> Option<Delivery> {
+        let sender = Arc::clone(self.sockets.get(&from)?);
+        self.stats.largest_bytes = self.stats.largest_bytes.max(datagram.len());
         // Behind the version, 0 for open, and 8 bytes of the cluster's name.
         if let (Some(0), Some(&channel)) = (datagram.first(), datagram.get(9))
-            && let Some(count) = self.traffic.channels.get_mut(usize::from(channel))
+            && let Some(count) = self.stats.channels.get_mut(usize::from(channel))
         {
             *count += 1;
         }
-        if let Some(tape) = &mut self.tape {
-            tape.hear(&mut self.rng, datagram, from, to);
+        if let Some(recording) = &mut self.recording {
+            recording.sample(&mut self.rng, datagram, from, to);
         }
         let is_blocked = self
-            .blocked
+            .blocked_link
             .is_some_and(|link| link.contains(&from) && link.contains(&to));
         if is_blocked
             || datagram.len() > self.bytes_max
-            || self.island.contains(&from) != self.island.contains(&to)
+            || self.isolated.contains(&from) != self.isolated.contains(&to)
         {
-            self.traffic.cut += 1;
+            self.stats.blocked += 1;
             return None;
         }
-        if self.rng.random_bool(self.weather.loss) {
-            self.traffic.lost += 1;
+        if self.rng.random_bool(self.impairment.loss) {
+            self.stats.lost += 1;
             return None;
         }
-        self.traffic.passed += 1;
-        let is_twice = self.rng.random_bool(self.weather.duplication);
-        self.traffic.duplicated += u64::from(is_twice);
-        let copies: Vec<_> = (0..1 + usize::from(is_twice))
-            .map(|_| self.weather.distance + self.weather.delay.mul_f64(self.rng.random()))
+        self.stats.forwarded += 1;
+        let is_twice = self.rng.random_bool(self.impairment.duplication);
+        self.stats.duplicated += u64::from(is_twice);
+        let delays: Vec<_> = (0..1 + usize::from(is_twice))
+            .map(|_| self.impairment.latency + self.impairment.jitter.mul_f64(self.rng.random()))
             .collect();
-        self.traffic.delayed += u64::from(!copies[0].is_zero());
-        Some(Passage { sender, copies })
+        self.stats.delayed += u64::from(!delays[0].is_zero());
+        Some(Delivery { sender, delays })
     }
 
     /// Some datagrams of the tape, each with the socket that it leaves from.
-    fn rewind(&mut self, count: usize) -> Vec<(Arc<UdpSocket>, Recorded)> {
-        let taped = self.tape.iter().flat_map(|tape| &tape.datagrams);
-        let mut again = taped.cloned().choose_multiple(&mut self.rng, count);
-        for taped in &mut again {
+    fn sample_replays(&mut self, count: usize) -> Vec<(Arc<UdpSocket>, RecordedDatagram)> {
+        let entry = self.recording.iter().flat_map(|recording| &recording.datagrams);
+        let mut again = entry.cloned().choose_multiple(&mut self.rng, count);
+        for entry in &mut again {
             if self.rng.random()
-                && let Some(&anybody) = self.ends.keys().choose(&mut self.rng)
+                && let Some(&any_node) = self.sockets.keys().choose(&mut self.rng)
             {
-                taped.to = anybody;
+                entry.to = any_node;
             }
         }
-        self.traffic.replayed += u64::try_from(again.len()).expect("few datagrams");
-        let sender = |taped: Recorded| Some((Arc::clone(self.ends.get(&taped.from)?), taped));
+        self.stats.replayed += u64::try_from(again.len()).expect("few datagrams");
+        let sender = |entry: RecordedDatagram| Some((Arc::clone(self.sockets.get(&entry.from)?), entry));
         again.into_iter().filter_map(sender).collect()
     }
 }
 
-impl Tape {
+impl Recording {
     /// Keeps the datagram, perhaps in the place of another one: reservoir sampling (Vitter 1985, algorithm R).
-    fn hear(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
-        self.heard += 1;
-        let place = match self.datagrams.len() {
-            fewer if fewer < TAPE_MAX => fewer,
-            _ => rng.random_range(0..self.heard),
+    fn sample(&mut self, rng: &mut StdRng, datagram: &[u8], from: SocketAddr, to: SocketAddr) {
+        self.total += 1;
+        let index = match self.datagrams.len() {
+            fewer if fewer < RECORDED_MAX => fewer,
+            _ => rng.random_range(0..self.total),
         };
-        if place >= TAPE_MAX {
+        if index >= RECORDED_MAX {
             return;
         }
         let datagram = datagram.to_vec();
-        let taped = Recorded { from, to, datagram };
-        match self.datagrams.get_mut(place) {
-            Some(former) => *former = taped,
-            None => self.datagrams.push(taped),
+        let entry = RecordedDatagram { from, to, datagram };
+        match self.datagrams.get_mut(index) {
+            Some(slot) => *slot = entry,
+            None => self.datagrams.push(entry),
         }
     }
 }

@@ -13,11 +13,11 @@ pub(crate) const DATAGRAM_BYTES_MAX: usize = 65_507;
 
 /// A UDP socket that speaks to a cluster without being part of it.
 #[derive(Debug)]
-pub struct Stranger {
+pub struct ExternalSender {
     socket: UdpSocket,
 }
 
-impl Stranger {
+impl ExternalSender {
     /// One on a free loopback port.
     ///
     /// # Panics
@@ -94,8 +94,8 @@ pub fn flipped(rng: &mut StdRng, genuine: &[u8]) -> Vec<u8> {
 
 /// The first `kept` bytes of `genuine`, then a run of bytes that a decoder of variable-length integers
 /// reads as a length of up to 2^64, then noise.
-pub fn huge_length(rng: &mut StdRng, genuine: &[u8], kept: usize) -> Vec<u8> {
-    let mut bytes = genuine[..kept].to_vec();
+pub fn huge_length(rng: &mut StdRng, genuine: &[u8], prefix_len: usize) -> Vec<u8> {
+    let mut bytes = genuine[..prefix_len].to_vec();
     let (marker, width) = [(251, 2), (252, 4), (253, 8), (0xff, 9)][rng.random_range(0..4)];
     bytes.push(marker);
     bytes.extend(std::iter::repeat_n(0xff, width));

@@ -33,7 +33,7 @@ impl Window {
     /// # Panics
     /// `length` is shorter than a millisecond.
     #[must_use]
-    pub fn in_progress(length: Duration) -> Self {
+    pub fn current(length: Duration) -> Self {
         let length = u64::try_from(length.as_millis()).expect("a short time");
         Self {
             start: now() / length * length,
@@ -51,19 +51,19 @@ impl Window {
     }
 
     /// Waits until it starts.
-    pub async fn starts(self) {
-        at(self.start).await;
+    pub async fn await_start(self) {
+        wait_until_ms(self.start).await;
     }
 
     /// Milliseconds until it ends; 0 once it has.
     #[must_use]
-    pub fn left(self) -> u64 {
+    pub fn remaining_ms(self) -> u64 {
         (self.start + self.length).saturating_sub(now())
     }
 }
 
 /// Waits until the clock of this machine has reached `instant`, in Unix milliseconds.
-pub async fn at(instant: u64) {
+pub async fn wait_until_ms(instant: u64) {
     loop {
         match instant.saturating_sub(now()) {
             0 => return,
@@ -77,8 +77,8 @@ pub async fn at(instant: u64) {
 /// # Panics
 /// libfaketime is not installed.
 #[must_use]
-pub fn ahead_by(seconds: f64) -> Vec<(String, String)> {
-    faked([("FAKETIME", format!("{seconds:+}s"))])
+pub fn skewed_env(seconds: f64) -> Vec<(String, String)> {
+    faketime_env([("FAKETIME", format!("{seconds:+}s"))])
 }
 
 /// A wall clock that can be set while processes go by it. Their monotonic clock is right.
@@ -89,7 +89,7 @@ pub struct SettableClock {
 
 impl SettableClock {
     /// How soon processes notice.
-    pub const NOTICED: Duration = Duration::from_secs(1);
+    pub const UPDATE_DELAY: Duration = Duration::from_secs(1);
 
     /// A clock that is right. What it shows is kept in `file`.
     #[must_use]
@@ -120,22 +120,22 @@ impl SettableClock {
     /// libfaketime is not installed.
     #[must_use]
     pub fn environment(&self) -> Vec<(String, String)> {
-        faked([
+        faketime_env([
             ("FAKETIME_TIMESTAMP_FILE", self.file.display().to_string()),
-            ("FAKETIME_CACHE_DURATION", Self::NOTICED.as_secs().to_string()),
+            ("FAKETIME_CACHE_DURATION", Self::UPDATE_DELAY.as_secs().to_string()),
         ])
     }
 }
 
 /// Takes away what libfaketime shared within the process `id`, if it had to leave it behind, since it was killed: the next
 /// process of that id would stumble over it.
-pub(crate) fn tidy_after(id: u32) {
+pub(crate) fn clean_up_faketime(id: u32) {
     for file in ["faketime_shm", "sem.faketime_sem"] {
         let _ = fs::remove_file(format!("/dev/shm/{file}_{id}"));
     }
 }
 
-fn faked<const N: usize>(variables: [(&str, String); N]) -> Vec<(String, String)> {
+fn faketime_env<const N: usize>(variables: [(&str, String); N]) -> Vec<(String, String)> {
     Prerequisite::FakeTime.assert_declared();
     let library = faketime_library();
     assert!(

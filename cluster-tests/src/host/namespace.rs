@@ -16,16 +16,16 @@ pub(crate) struct Namespace {
 impl Namespace {
     /// One with a network of its own, which has no links yet.
     pub(crate) fn with_network() -> Self {
-        Self::held_by(&["--net", "cat"])
+        Self::unshare(&["--net", "cat"])
     }
 
     /// One with mounts of its own, which begins with what the shell makes of `script` and `args`.
     pub(crate) fn with_mounts(script: &str, args: &[&str]) -> Self {
         let script = format!("{script} && exec cat");
-        Self::held_by(&[&["--mount", "sh", "-c", &script], args].concat())
+        Self::unshare(&[&["--mount", "sh", "-c", &script], args].concat())
     }
 
-    fn held_by(args: &[&str]) -> Self {
+    fn unshare(args: &[&str]) -> Self {
         let mut holder = Command::new("unshare")
             .args(args)
             .env("PATH", PATH)
@@ -45,13 +45,13 @@ impl Namespace {
     }
 
     /// The process that holds it.
-    pub(crate) fn id(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.holder.id()
     }
 
     /// What names it to others: its part `net` or `mnt`.
-    pub(crate) fn path(&self, part: &str) -> String {
-        format!("/proc/{}/ns/{part}", self.id())
+    pub(crate) fn path(&self, kind: &str) -> String {
+        format!("/proc/{}/ns/{kind}", self.pid())
     }
 }
 

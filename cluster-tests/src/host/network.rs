@@ -26,11 +26,11 @@ const TEST_IPV6: Ipv6Addr = Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, 1);
 pub struct Network {
     hosts: Vec<Host>,
     /// Where the hosts reach the test.
-    test: IpAddr,
+    test_address: IpAddr,
     /// Where the thread was before.
-    outside: File,
+    original_netns: File,
     /// Holds the bridge.
-    _hub: Namespace,
+    _bridge_netns: Namespace,
 }
 
 /// One host: a namespace with an address on the bridge.
@@ -40,7 +40,7 @@ pub struct Host {
     address: IpAddr,
     ipv6: Ipv6Addr,
     /// What is `/etc` there, if not that of the machine.
-    etc: Option<PathBuf>,
+    etc_dir: Option<PathBuf>,
     /// What it has mounted for itself.
     disk: Option<Disk>,
 }
@@ -62,7 +62,7 @@ impl Network {
             "scenarios with network namespaces need root: run scripts/test as root, in a container with \
              CAP_SYS_ADMIN and CAP_NET_ADMIN if in any"
         );
-        let outside = File::open("/proc/thread-self/ns/net").expect("/proc is mounted");
+        let original_netns = File::open("/proc/thread-self/ns/net").expect("/proc is mounted");
         let hub = Namespace::with_network();
         enter(&File::open(hub.path("net")).expect("the holder runs"));
         ip(&["link", "set", "lo", "up"]);
@@ -70,10 +70,10 @@ impl Network {
         ip(&["address", "add", &format!("{}/24", Self::TEST), "dev", BRIDGE]);
         ip(&["link", "set", BRIDGE, "up"]);
         Self {
-            hosts: (0..hosts).map(Host::join).collect(),
-            test: Self::TEST.into(),
-            outside,
-            _hub: hub,
+            hosts: (0..hosts).map(Host::create).collect(),
+            test_address: Self::TEST.into(),
+            original_netns,
+            _bridge_netns: hub,
         }
     }
 
@@ -101,7 +101,7 @@ impl Network {
     /// Gives every host an IPv6 address in place of its IPv4 address.
     pub fn change_to_ipv6(&mut self) {
         self.add_ipv6();
-        self.test = TEST_IPV6.into();
+        self.test_address = TEST_IPV6.into();
         for host in &mut self.hosts {
             host.ip(&["-4", "address", "flush", "dev", "eth0"]);
             host.address = host.ipv6.into();
@@ -110,23 +110,23 @@ impl Network {
 
     /// Where the hosts reach the test.
     #[must_use]
-    pub fn test(&self) -> IpAddr {
-        self.test
+    pub fn test_address(&self) -> IpAddr {
+        self.test_address
     }
 
-    /// Has every process that is started on a host from now on look up names as the `resolv.conf` in the folder `etc` says,
+    /// Has every process that is started on a host from now on look up names as the `resolv.conf` in the folder `etc_dir` says,
     /// which may change, and come and go.
-    pub fn resolve_by(&mut self, etc: &Path) {
+    pub fn set_etc_dir(&mut self, etc_dir: &Path) {
         for host in &mut self.hosts {
-            host.etc = Some(etc.to_owned());
+            host.etc_dir = Some(etc_dir.to_owned());
         }
     }
 
     /// Gives every host a disk of its own, of so many bytes, which every process that is started there from now on finds at
     /// the folder `at`.
-    pub fn add_disks(&mut self, at: &Path, bytes: usize) {
+    pub fn add_disks(&mut self, mount_point: &Path, bytes: usize) {
         for host in &mut self.hosts {
-            host.disk = Some(Disk::new(at, bytes));
+            host.disk = Some(Disk::new(mount_point, bytes));
         }
     }
 
@@ -135,7 +135,7 @@ impl Network {
     ///
     /// # Panics
     /// iptables refuses.
-    pub fn cut(&self, islands: &[&[usize]]) {
+    pub fn partition(&self, islands: &[&[usize]]) {
         self.heal();
         for (number, island) in islands.iter().enumerate() {
             let others = islands.iter().enumerate().filter(|(other, _)| *other != number);
@@ -164,7 +164,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        enter(&self.outside);
+        enter(&self.original_netns);
     }
 }
 
@@ -191,11 +191,11 @@ impl Host {
     }
 
     /// What starts a command line that is to run on this host. The process keeps its id.
-    pub(crate) fn enter_command(&self) -> Vec<String> {
-        let mut command = vec!["nsenter".to_owned(), self.net()];
-        command.extend(self.disk.as_ref().map(Disk::enter_flag));
+    pub(crate) fn command_prefix(&self) -> Vec<String> {
+        let mut command = vec!["nsenter".to_owned(), self.nsenter_flag()];
+        command.extend(self.disk.as_ref().map(Disk::nsenter_flag));
         command.push("--".to_owned());
-        if let Some(folder) = &self.etc {
+        if let Some(folder) = &self.etc_dir {
             let mount = r#"mount --bind "$0" /etc && exec "$@""#;
             command.extend(["unshare", "--mount", "sh", "-c", mount].map(str::to_owned));
             command.push(folder.display().to_string());
@@ -209,26 +209,26 @@ impl Host {
     /// It fails.
     #[must_use]
     pub fn output(&self, program: &str, args: &[&str]) -> String {
-        let command = self.enter_command();
+        let command = self.command_prefix();
         let before: Vec<&str> = command[1..].iter().map(String::as_str).collect();
         run(&command[0], &[&before[..], &[program], args].concat())
     }
 
     /// The host number `index`, whose other end of the cable is at the bridge of the calling thread.
-    fn join(index: usize) -> Self {
+    fn create(index: usize) -> Self {
         let namespace = Namespace::with_network();
         let last = u8::try_from(index + 11).expect("few hosts");
         let address = Ipv4Addr::new(10, 77, 0, last);
-        let (cable, holder) = (format!("host{index}"), namespace.id().to_string());
+        let (veth, holder) = (format!("host{index}"), namespace.pid().to_string());
         ip(&[
-            "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &holder,
+            "link", "add", &veth, "type", "veth", "peer", "name", "eth0", "netns", &holder,
         ]);
-        ip(&["link", "set", &cable, "master", BRIDGE, "up"]);
+        ip(&["link", "set", &veth, "master", BRIDGE, "up"]);
         let host = Self {
             namespace,
             address: address.into(),
             ipv6: Ipv6Addr::new(0xfd00, 0x77, 0, 0, 0, 0, 0, last.into()),
-            etc: None,
+            etc_dir: None,
             disk: None,
         };
         host.ip(&["address", "add", &format!("{address}/24"), "dev", "eth0"]);
@@ -238,19 +238,19 @@ impl Host {
     }
 
     fn ip(&self, args: &[&str]) {
-        self.set_up("ip", args);
+        self.run_net_tool("ip", args);
     }
 
     fn iptables(&self, args: &[&str]) {
-        self.set_up("iptables", &[&["--wait"], args].concat());
+        self.run_net_tool("iptables", &[&["--wait"], args].concat());
     }
 
     /// Runs a tool on its network, but with the machine's own `/etc`, by which Debian finds some.
-    fn set_up(&self, tool: &str, args: &[&str]) {
-        let _ = run("nsenter", &[&[&self.net(), "--", tool], args].concat());
+    fn run_net_tool(&self, tool: &str, args: &[&str]) {
+        let _ = run("nsenter", &[&[&self.nsenter_flag(), "--", tool], args].concat());
     }
 
-    fn net(&self) -> String {
+    fn nsenter_flag(&self) -> String {
         format!("--net={}", self.namespace.path("net"))
     }
 }

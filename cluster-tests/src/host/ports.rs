@@ -9,10 +9,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// Below 32,768, where Linux starts its ephemeral ports, and above what services usually listen on.
-const FIRST: u16 = 12_000;
-const COUNT: u16 = 20_000;
+const FIRST_PORT: u16 = 12_000;
+const PORT_COUNT: u16 = 20_000;
 
-static TAKEN: AtomicU16 = AtomicU16::new(0);
+static NEXT_OFFSET: AtomicU16 = AtomicU16::new(0);
 
 /// A loopback address whose port was free for TCP and UDP a moment ago, and that this process gives to
 /// nobody else. Other processes start their search elsewhere.
@@ -22,16 +22,16 @@ static TAKEN: AtomicU16 = AtomicU16::new(0);
 #[must_use]
 pub fn reserve() -> SocketAddr {
     let in_use = in_use();
-    let start = std::process::id().wrapping_mul(7919) % u32::from(COUNT);
-    for _ in 0..COUNT {
-        let step = u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
-        let offset = u16::try_from((start + step) % u32::from(COUNT)).expect("below COUNT, a u16");
-        let port = FIRST + offset;
+    let start = std::process::id().wrapping_mul(7919) % u32::from(PORT_COUNT);
+    for _ in 0..PORT_COUNT {
+        let step = u32::from(NEXT_OFFSET.fetch_add(1, Ordering::Relaxed));
+        let offset = u16::try_from((start + step) % u32::from(PORT_COUNT)).expect("below COUNT, a u16");
+        let port = FIRST_PORT + offset;
         if !in_use.contains(&port) {
             return SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         }
     }
-    panic!("none of {COUNT} ports from {FIRST} is free");
+    panic!("none of {PORT_COUNT} ports from {FIRST_PORT} is free");
 }
 
 /// The ports that have a socket, by what the kernel lists. To bind one for a try would keep it from its node now and then:

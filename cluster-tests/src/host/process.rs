@@ -13,7 +13,7 @@ pub struct Process {
 }
 
 impl Process {
-    pub(crate) fn of(child: &Child) -> Self {
+    pub(crate) fn from_child(child: &Child) -> Self {
         Self {
             id: Pid::from_child(child),
         }
@@ -57,7 +57,7 @@ impl Process {
     }
 
     fn kilobytes(self, line: &str) -> u64 {
-        let size = self.status(line);
+        let size = self.status_field(line);
         let size = size.split_whitespace().next().and_then(|size| size.parse().ok());
         size.expect("a process that runs has memory")
     }
@@ -65,7 +65,7 @@ impl Process {
     /// Whether it stands still, by SIGSTOP.
     #[must_use]
     pub fn is_stopped(self) -> bool {
-        self.status("State:").starts_with('T')
+        self.status_field("State:").starts_with('T')
     }
 
     /// How many files and sockets it has open.
@@ -80,19 +80,19 @@ impl Process {
     /// # Panics
     /// The kernel refuses.
     #[must_use]
-    pub fn allow_files(self, files: u64) -> u64 {
+    pub fn set_file_limit(self, files: u64) -> u64 {
         let new = Rlimit {
             current: Some(files),
             // As it inherited it.
             maximum: getrlimit(Resource::Nofile).maximum,
         };
-        let former = prlimit(Some(self.id), Resource::Nofile, new).expect("root may set limits");
-        former.current.expect("there is always a limit to open files")
+        let previous = prlimit(Some(self.id), Resource::Nofile, new).expect("root may set limits");
+        previous.current.expect("there is always a limit to open files")
     }
 
-    fn status(self, field: &str) -> String {
-        let status = fs::read_to_string(self.path("status")).unwrap_or_default();
-        let value = status.lines().find_map(|line| line.strip_prefix(field));
+    fn status_field(self, field: &str) -> String {
+        let status_field = fs::read_to_string(self.path("status")).unwrap_or_default();
+        let value = status_field.lines().find_map(|line| line.strip_prefix(field));
         value.unwrap_or_default().trim().to_owned()
     }
 

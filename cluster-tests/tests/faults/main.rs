@@ -15,7 +15,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cluster_tests::faults::run::NODES;
-use cluster_tests::faults::{Kind, Plan, Round, Run};
+use cluster_tests::faults::{FaultKind, FaultPlan, Round, FaultRun};
 
 /// How long it takes if nobody says so: a little longer than it takes until each kind of fault has happened.
 const MINUTES: f64 = 2.0;
@@ -62,24 +62,24 @@ async fn no_random_fault_breaks_a_promise() {
     say(&format!("random faults: again by scripts/faults --seed {seed}"));
 
     let began = Instant::now();
-    let mut run = Run::start(seed).await;
+    let mut run = FaultRun::start(seed).await;
     let is_whole = written.is_none();
     let mut dealt = Vec::new();
     let mut plan: Box<dyn Iterator<Item = Round>> = match written {
         Some(rounds) => Box::new(rounds.into_iter()),
-        None => Box::new(Plan::new(seed, NODES)),
+        None => Box::new(FaultPlan::new(seed, NODES)),
     };
-    let is_dealt = |dealt: &[Kind]| Kind::ALL.iter().all(|kind| dealt.contains(kind));
+    let is_dealt = |dealt: &[FaultKind]| FaultKind::ALL.iter().all(|kind| dealt.contains(kind));
     while !is_whole || began.elapsed() < time || !is_dealt(&dealt) {
         let Some(round) = plan.next() else { break };
-        dealt.extend(round.moves.iter().map(|one| one.fault.kind));
-        run.carry_out(&round).await;
+        dealt.extend(round.faults.iter().map(|one| one.fault.kind));
+        run.run_round(&round).await;
     }
     let report = run.finish().await;
 
     let (rounds, took) = (report.rounds, began.elapsed());
     say(&format!("{rounds} rounds in {took:.0?}\n\n{report}"));
-    if let Some(([memory, files], [memory_last, files_last])) = report.usage.first().zip(report.usage.last())
+    if let Some(([memory, files], [memory_last, files_last])) = report.resource_usage.first().zip(report.resource_usage.last())
     {
         say(&format!(
             "The first node had {memory} kB of memory and {files} open files after the first round, and {memory_last} kB and \
@@ -87,7 +87,7 @@ async fn no_random_fault_breaks_a_promise() {
         ));
     }
     if let Some(page) = told::<String>("WEIR_FAULTS_PAGE") {
-        let (minutes, found) = (took.as_secs().div_ceil(60), report.found.len());
+        let (minutes, found) = (took.as_secs().div_ceil(60), report.violations.len());
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let run = format!(
             "{rounds} rounds in {minutes} minutes on {processors} CPUs, seed {seed}; violations: {found}."
@@ -95,19 +95,19 @@ async fn no_random_fault_breaks_a_promise() {
         write_table(&page, &format!("{run}\n\n{report}"));
     }
     for kind in dealt {
-        let happened = report.happened.get(&kind).copied().unwrap_or(0);
+        let happened = report.confirmed.get(&kind).copied().unwrap_or(0);
         assert!(
             happened > 0,
             "no `{}` ever happened: {:?}",
             kind.name(),
-            report.happened
+            report.confirmed
         );
     }
     assert!(
-        report.found.is_empty(),
+        report.violations.is_empty(),
         "seed {seed}, logs in {:?}:\n{}",
         report.logs,
-        report.found.join("\n")
+        report.violations.join("\n")
     );
 }
 
@@ -118,23 +118,23 @@ async fn the_judge_sees_nodes_that_count_apart() {
         yaml.replace("name: gossip, mode: gossip", "name: gossip, mode: local")
             .replace("route: bucket,", "route: bucket, mode: local,")
     };
-    let mut run = Run::start_with(0, apart).await;
-    run.carry_out(&Round::default()).await;
+    let mut run = FaultRun::start_with(0, apart).await;
+    run.run_round(&Round::default()).await;
     let report = run.finish().await;
     for over in ["over: gossip", "over: bucket"] {
-        let is_found = report.found.iter().any(|found| found.contains(over));
-        assert!(is_found, "{over}: {report}\n{:?}", report.found);
+        let is_found = report.violations.iter().any(|found| found.contains(over));
+        assert!(is_found, "{over}: {report}\n{:?}", report.violations);
     }
     assert!(
-        !report.found.iter().any(|found| found.contains("over: bounded")),
+        !report.violations.iter().any(|found| found.contains("over: bounded")),
         "{:?}",
-        report.found
+        report.violations
     );
 }
 
 #[test]
 fn a_plan_follows_from_its_seed_and_can_be_read_again() {
-    let rounds = |seed| Plan::new(seed, NODES).take(50).collect::<Vec<_>>();
+    let rounds = |seed| FaultPlan::new(seed, NODES).take(50).collect::<Vec<_>>();
     assert_eq!(rounds(7), rounds(7));
     assert_ne!(rounds(7), rounds(8));
     for round in rounds(7) {

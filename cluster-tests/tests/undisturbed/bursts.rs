@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::{Burst, Client, Cluster, DEADLINE, binary, wait_until};
 use serde_json::Value;
 
@@ -19,13 +19,13 @@ async fn admits(cluster: &Cluster, nodes: &[SocketAddr], requests: usize, expect
             admitted => Err(format!("{admitted} requests were admitted instead of {expected}")),
         }
     };
-    cluster.passes("burst", 5, trial).await;
+    cluster.run_trials("burst", 5, trial).await;
 }
 
 async fn set_round_trip(cluster: &Cluster, round_trip: Duration) {
-    cluster.wire().set_weather(Weather {
-        distance: round_trip / 2,
-        ..Weather::default()
+    cluster.proxy().set_impairment(Impairment {
+        latency: round_trip / 2,
+        ..Impairment::default()
     });
     // Clients that each need a lease let the nodes measure the new round-trip time.
     let mut burst = Burst::connect(&cluster.addresses(), cluster.nodes.len()).await;
@@ -48,7 +48,7 @@ async fn a_burst_on_twelve_nodes_admits_the_limit_as_the_simulator_predicts() {
 #[tokio::test]
 async fn remaining_counts_down_across_nodes_that_ask_for_every_hit() {
     let _alone = ALONE.lock().await;
-    let cluster = Cluster::with_limit(5).nodes(7).wired(1).workers(1).start().await;
+    let cluster = Cluster::with_limit(5).nodes(7).with_proxy(1).workers(1).start().await;
     set_round_trip(&cluster, Duration::from_millis(20)).await;
     // Shortly after nodes join, arbiters still recall the implicit leases of the smaller cluster.
     let mut burst = Burst::connect(&cluster.addresses(), cluster.nodes.len()).await;
@@ -92,7 +92,7 @@ async fn expensive_requests_between_regions_fill_the_limit_once() {
         .unlimited()
         .config(rules)
         .nodes(5)
-        .wired(1)
+        .with_proxy(1)
         .start()
         .await;
     set_round_trip(&cluster, Duration::from_millis(160)).await;
@@ -106,7 +106,7 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
     for _ in 0..3 {
         cluster.join();
     }
-    cluster.formed().await;
+    cluster.await_formed().await;
     // The oldest node.
     cluster.nodes[0].kill();
     admits(&cluster, &cluster.addresses()[1..], 90, 20).await;
@@ -115,14 +115,14 @@ async fn requests_are_served_exactly_while_the_arbiter_is_dead_and_not_yet_decla
 #[tokio::test]
 async fn bounded_mode_waits_for_tokens_over_slow_links() {
     let _alone = ALONE.lock().await;
-    let builder = Cluster::with_limit(10).mode("bounded").limit(10, "3s").wired(1);
+    let builder = Cluster::with_limit(10).mode("bounded").limit(10, "3s").with_proxy(1);
     let cluster = builder
         .config("bounded: {skew: 200ms, min_roster: 3}")
         .start()
         .await;
-    cluster.wire().set_weather(Weather {
-        distance: Duration::from_millis(30),
-        ..Weather::default()
+    cluster.proxy().set_impairment(Impairment {
+        latency: Duration::from_millis(30),
+        ..Impairment::default()
     });
     wait_until("the round-trip time is measured", DEADLINE, async || {
         let sum = cluster.nodes[0]
@@ -139,7 +139,7 @@ async fn bounded_mode_waits_for_tokens_over_slow_links() {
     cluster
         .shared_window(Duration::from_secs(3), 1)
         .await
-        .starts()
+        .await_start()
         .await;
     burst.send("page").await;
     assert_eq!(cluster.upstream.count("page"), 6);

@@ -5,7 +5,7 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use sha2::{Digest as _, Sha256};
 use weir_node::http::cross_site;
 
-use super::response::{AdminResponse, refuse, unauthorized};
+use super::response::{AdminResponse, error_response, unauthorized};
 
 /// A digest that is compared instead of the token. A caller cannot choose the digest of a guess, so the duration of a
 /// comparison reveals neither the token nor its length.
@@ -13,39 +13,39 @@ use super::response::{AdminResponse, refuse, unauthorized};
 pub(super) struct TokenDigest([u8; 32]);
 
 impl TokenDigest {
-    pub(super) fn of(token: &[u8]) -> Self {
+    pub(super) fn new(token: &[u8]) -> Self {
         Self(Sha256::digest(token).into())
     }
 }
 
 /// Whether a browser sends the request for a page of somebody else.
-fn is_foreign(headers: &HeaderMap) -> bool {
-    cross_site::is_from_page(headers)
+fn is_cross_origin(headers: &HeaderMap) -> bool {
+    cross_site::is_cross_origin(headers)
         && !cross_site::is_followed_link(headers)
-        && !cross_site::is_from_own_page(headers)
+        && !cross_site::is_same_origin(headers)
 }
 
-fn carries(headers: &HeaderMap, token: &TokenDigest) -> bool {
+fn has_token(headers: &HeaderMap, token: &TokenDigest) -> bool {
     let credentials = headers.get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let bearer = credentials.and_then(|value| value.split_at_checked("Bearer ".len()));
     bearer.is_some_and(|(scheme, given)| {
         // RFC 9110 section 11.1: the scheme is case-insensitive.
-        scheme.eq_ignore_ascii_case(b"Bearer ") && TokenDigest::of(given) == *token
+        scheme.eq_ignore_ascii_case(b"Bearer ") && TokenDigest::new(given) == *token
     })
 }
 
 /// Why this caller may not use `/v1/`.
-pub(super) fn refusal(token: Option<&TokenDigest>, headers: &HeaderMap) -> Option<AdminResponse> {
+pub(super) fn check_access(token: Option<&TokenDigest>, headers: &HeaderMap) -> Option<AdminResponse> {
     match token {
-        Some(token) => (!carries(headers, token)).then(unauthorized),
-        None if is_foreign(headers) => Some(refuse(
+        Some(token) => (!has_token(headers, token)).then(unauthorized),
+        None if is_cross_origin(headers) => Some(error_response(
             StatusCode::FORBIDDEN,
             "cross-origin browser requests require a token: set `admin.token`, or use the `weir` CLI or curl",
         )),
         // Without a token it listens on loopback.
-        None => (!cross_site::names_loopback(headers)).then(|| {
+        None => (!cross_site::has_loopback_host(headers)).then(|| {
             let message = "invalid Host header: use an IP address or `localhost`, or set `admin.token`";
-            refuse(StatusCode::MISDIRECTED_REQUEST, message)
+            error_response(StatusCode::MISDIRECTED_REQUEST, message)
         }),
     }
 }

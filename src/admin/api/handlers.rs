@@ -13,37 +13,37 @@ use weir_core::replica::NodeId;
 
 use super::auth::TokenDigest;
 use super::request::{
-    EndpointCall, LIMITS_MAX, client_in_query, limits_shown, read_body, read_change, read_client, read_count,
+    EndpointCall, LIMITS_MAX, read_client_query, read_ranking_query, read_body, read_change, read_client, read_count,
     read_json, read_mode,
 };
-use super::response::{AdminResponse, ApiError, ApiResult, answer, json, ok, refuse};
+use super::response::{AdminResponse, ApiError, ApiResult, respond, json, ok, error_response};
 use crate::audit;
-use crate::limits::client_overrides::{self, Change, apply, lift_ban};
-use crate::limits::counter_rows::Sweeps;
+use crate::limits::client_overrides::{self, ClientChange, apply, lift_ban};
+use crate::limits::counter_rows::TableScanner;
 use crate::limits::peer_state::{Survey, traffic};
 use crate::limits::preview::preview;
 use crate::limits::ranking::{money_rules, most_used};
-use crate::limits::usage_report::Reports;
+use crate::limits::usage_report::ReportCache;
 use crate::limits::{bans, client_lookup};
-use crate::metrics::scrape::{CONTENT_TYPE, Scrape, text_of};
-use crate::node::{LimitsChange, Node, Refused, admin_of};
+use crate::metrics::scrape::{CONTENT_TYPE, Scrape, encode_text};
+use crate::node::{LimitsChange, Node, AdminError, require_client_admin};
 use crate::views::{ReadinessView, UnbanView, UnitsView};
 
 /// Answers admin requests on behalf of a [`Node`].
 pub(crate) struct Api {
     pub(super) node: Arc<dyn Node>,
     pub(super) token: Option<TokenDigest>,
-    sweeps: Sweeps,
-    reports: Reports,
+    scanner: TableScanner,
+    reports: ReportCache,
 }
 
 impl Api {
     pub(crate) fn new(node: Arc<dyn Node>, token: Option<&str>) -> Self {
         Self {
             node,
-            token: token.map(|token| TokenDigest::of(token.as_bytes())),
-            sweeps: Sweeps::new(),
-            reports: Reports::default(),
+            token: token.map(|token| TokenDigest::new(token.as_bytes())),
+            scanner: TableScanner::new(),
+            reports: ReportCache::default(),
         }
     }
 
@@ -58,9 +58,9 @@ impl Api {
     }
 
     pub(super) fn metrics(&self) -> AdminResponse {
-        match text_of(Scraped(Arc::clone(&self.node))) {
-            Ok(text) => answer(StatusCode::OK, CONTENT_TYPE, text),
-            Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, error),
+        match encode_text(NodeCollector(Arc::clone(&self.node))) {
+            Ok(text) => respond(StatusCode::OK, CONTENT_TYPE, text),
+            Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, error),
         }
     }
 
@@ -72,8 +72,8 @@ impl Api {
     /// On a thread of its own: with a hundred thousand consumers it takes long, and others ask whether the node lives.
     pub(super) async fn config(&self) -> ApiResult {
         let node = Arc::clone(&self.node);
-        let answer = tokio::task::spawn_blocking(move || ok(&node.config())).await;
-        answer.map_err(|error| ApiError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
+        let response = tokio::task::spawn_blocking(move || ok(&node.config())).await;
+        response.map_err(|error| ApiError(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))
     }
 
     pub(super) fn audit(&self) -> AdminResponse {
@@ -81,8 +81,8 @@ impl Api {
     }
 
     pub(super) async fn limits(&self, call: EndpointCall) -> ApiResult {
-        let (shown, order) = limits_shown(&call.query).map_err(Refused::Invalid)?;
-        Ok(ok(&most_used(&self.node, &self.sweeps, shown, order).await))
+        let (max_rows, order) = read_ranking_query(&call.query).map_err(AdminError::Invalid)?;
+        Ok(ok(&most_used(&self.node, &self.scanner, max_rows, order).await))
     }
 
     /// Every window of the client that the query names.
@@ -90,7 +90,7 @@ impl Api {
         let mut parameters = form_urlencoded::parse(call.query.as_bytes());
         match (parameters.next(), parameters.next()) {
             (Some((name, client)), None) if name == "name" && !client.is_empty() => {
-                Ok(ok(&client_lookup::report(&self.node, &self.sweeps, &client).await))
+                Ok(ok(&client_lookup::report(&self.node, &self.scanner, &client).await))
             }
             _ => Err(ApiError(
                 StatusCode::BAD_REQUEST,
@@ -103,7 +103,7 @@ impl Api {
         if matches!(*call.request.method(), Method::GET | Method::HEAD) {
             return Ok(ok(&self.node.mode()));
         }
-        let mode = read_mode(&read_body(call.request.into_body()).await?).map_err(Refused::Invalid)?;
+        let mode = read_mode(&read_body(call.request.into_body()).await?).map_err(AdminError::Invalid)?;
         Ok(ok(&self.node.set_mode(mode).await?))
     }
 
@@ -113,13 +113,13 @@ impl Api {
         let rule = match method {
             Method::GET | Method::HEAD => {
                 let rule = self.node.rules().into_iter().find(|rule| rule.name == name);
-                rule.ok_or_else(|| Refused::NotFound(format!("rule `{name}` not found")))?
+                rule.ok_or_else(|| AdminError::NotFound(format!("rule `{name}` not found")))?
             }
             Method::DELETE => self.node.set_limits(&name, LimitsChange::TakeBack).await?,
             _ => match read_change(call.request).await? {
                 (change, None) => self.node.set_limits(&name, change).await?,
-                (change, Some(lasting)) => {
-                    let until = self.node.now().plus(lasting);
+                (change, Some(duration)) => {
+                    let until = self.node.now().plus(duration);
                     self.node.set_limits_until(&name, change, until).await?
                 }
             },
@@ -131,22 +131,22 @@ impl Api {
     pub(super) async fn preview(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let (change, _) = read_change(request).await?;
         let windows = self.node.windows_after(&rule, change)?;
-        Ok(ok(&preview(&self.node, &self.sweeps, &rule, windows).await?))
+        Ok(ok(&preview(&self.node, &self.scanner, &rule, windows).await?))
     }
 
     pub(super) async fn reset(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let caller = request.extensions().get().copied();
-        let who = read_client(request).await?;
-        let mut view = self.node.reset(&rule, who.clone()).await?;
-        view.is_counted |= lift_ban(&*self.node, &rule, &who, caller).await?.is_some();
+        let client = read_client(request).await?;
+        let mut view = self.node.reset(&rule, client.clone()).await?;
+        view.is_counted |= lift_ban(&*self.node, &rule, &client, caller).await?.is_some();
         Ok(ok(&view))
     }
 
     pub(super) async fn unban(&self, EndpointCall { rule, request, .. }: EndpointCall) -> ApiResult {
         let caller = request.extensions().get().copied();
-        let who = read_client(request).await?;
-        let lifted = lift_ban(&*self.node, &rule, &who, caller).await;
-        let automatic = self.node.unban(&rule, who).await;
+        let client = read_client(request).await?;
+        let lifted = lift_ban(&*self.node, &rule, &client, caller).await;
+        let automatic = self.node.unban(&rule, client).await;
         Ok(ok(&match lifted? {
             Some(key) => UnbanView {
                 rule,
@@ -161,24 +161,24 @@ impl Api {
     pub(super) async fn change_client(&self, call: EndpointCall) -> ApiResult {
         let caller = call.request.extensions().get().copied();
         let (change, example) = match *call.request.method() {
-            Method::POST => (Change::Ban, r#"{"client":"acme","seconds":3600}"#),
-            Method::DELETE => (Change::Unset, ""),
-            Method::PATCH => (Change::Amend, r#"{"client":"acme","windows":["12/month"]}"#),
-            _ => (Change::Set, r#"{"client":"acme","windows":["12/month"]}"#),
+            Method::POST => (ClientChange::Ban, r#"{"client":"acme","seconds":3600}"#),
+            Method::DELETE => (ClientChange::Unset, ""),
+            Method::PATCH => (ClientChange::Amend, r#"{"client":"acme","windows":["12/month"]}"#),
+            _ => (ClientChange::Set, r#"{"client":"acme","windows":["12/month"]}"#),
         };
-        let wanted = match change {
-            Change::Unset => client_in_query(&call.query)?,
+        let request = match change {
+            ClientChange::Unset => read_client_query(&call.query)?,
             _ => read_json(call.request.into_body(), example).await?,
         };
         Ok(ok(
-            &apply(&*self.node, &call.rule, (change, wanted), caller).await?
+            &apply(&*self.node, &call.rule, (change, request), caller).await?
         ))
     }
 
     pub(super) async fn overrides(&self, call: EndpointCall) -> ApiResult {
-        let shown = read_count(&call.query, OVERRIDES_MAX)?;
-        let list = move |limiter: &Limiter, now| client_overrides::list(limiter, now, shown);
-        let (mut view, keys) = self.sweeps.run(&self.node, list).await;
+        let max_rows = read_count(&call.query, OVERRIDES_MAX)?;
+        let list = move |limiter: &Limiter, now| client_overrides::list(limiter, now, max_rows);
+        let (mut view, keys) = self.scanner.run(&self.node, list).await;
         let mut survey = Survey::default();
         survey.find_names(&self.node, keys.clone()).await;
         for (it, (_, key)) in view.overrides.iter_mut().zip(keys) {
@@ -190,21 +190,21 @@ impl Api {
     pub(super) async fn usage(&self, call: EndpointCall) -> ApiResult {
         Ok(ok(&self
             .reports
-            .page(&self.node, &self.sweeps, &call.query)
+            .page(&self.node, &self.scanner, &call.query)
             .await?))
     }
 
     pub(super) async fn traffic(&self) -> ApiResult {
-        Ok(ok(&traffic(admin_of(&*self.node)?, self.node.now()).await))
+        Ok(ok(&traffic(require_client_admin(&*self.node)?, self.node.now()).await))
     }
 
     pub(super) async fn bans(&self, call: EndpointCall) -> ApiResult {
-        let shown = read_count(&call.query, LIMITS_MAX)?;
-        Ok(ok(&bans::list(&self.node, &self.sweeps, shown).await))
+        let max_rows = read_count(&call.query, LIMITS_MAX)?;
+        Ok(ok(&bans::list(&self.node, &self.scanner, max_rows).await))
     }
 
     pub(super) async fn roster(&self) -> ApiResult {
-        Ok(ok(&self.node.roster().await.map_err(Refused::Unavailable)?))
+        Ok(ok(&self.node.roster().await.map_err(AdminError::Unavailable)?))
     }
 
     pub(super) async fn forget(&self, call: EndpointCall) -> ApiResult {
@@ -219,15 +219,15 @@ impl Api {
 }
 
 /// A node that is scraped.
-struct Scraped(Arc<dyn Node>);
+struct NodeCollector(Arc<dyn Node>);
 
-impl fmt::Debug for Scraped {
+impl fmt::Debug for NodeCollector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Scraped")
     }
 }
 
-impl Collector for Scraped {
+impl Collector for NodeCollector {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut scrape = Scrape(encoder);
         self.0.metrics().add_to(&mut scrape)?;

@@ -12,9 +12,9 @@ use serde::de::DeserializeOwned;
 use weir_core::{RuleError, SyncMode};
 
 use super::response::{ApiError, ApiResult};
-use crate::limits::ranking::Order;
+use crate::limits::ranking::SortOrder;
 use crate::views::{OverrideRequest, ResetRequest, WindowsRequest};
-use crate::{LimitsChange, Refused};
+use crate::{LimitsChange, AdminError};
 
 /// Largest body; the longest sensible one names a client by a header's value or a path.
 pub(super) const BODY_BYTES_MAX: usize = 16 << 10;
@@ -46,7 +46,7 @@ pub(super) async fn read_change(
     let WindowsRequest { windows, seconds } = read_json(request.into_body(), expected).await?;
     if seconds.is_some_and(|seconds| !(1..=SECONDS_MAX).contains(&seconds)) {
         let message = format!("`seconds` must be between 1 and {SECONDS_MAX}");
-        return Err(Refused::Invalid(message).into());
+        return Err(AdminError::Invalid(message).into());
     }
     let change = if amends {
         LimitsChange::Amend(windows)
@@ -57,14 +57,14 @@ pub(super) async fn read_change(
 }
 
 /// Reads `client=NAME` or `key=HEX`.
-pub(super) fn client_in_query(query: &str) -> Result<OverrideRequest, Refused> {
+pub(super) fn read_client_query(query: &str) -> Result<OverrideRequest, AdminError> {
     let mut request = OverrideRequest::default();
     for (name, value) in form_urlencoded::parse(query.as_bytes()) {
         match &*name {
             "client" => request.client = Some(value.into_owned()),
             "key" => request.key = Some(value.into_owned()),
             _ => {
-                return Err(Refused::Invalid(format!(
+                return Err(AdminError::Invalid(format!(
                     "unknown parameter `{name}`: expected `client` or `key`"
                 )));
             }
@@ -79,7 +79,7 @@ pub(super) async fn read_client(request: Request<RequestBody>) -> ApiResult<Rese
 
 pub(super) async fn read_json<T: DeserializeOwned>(body: RequestBody, expected: &str) -> ApiResult<T> {
     let body = read_body(body).await?;
-    let invalid = |error| Refused::Invalid(format!("invalid request body: {error}; example: {expected}"));
+    let invalid = |error| AdminError::Invalid(format!("invalid request body: {error}; example: {expected}"));
     Ok(serde_json::from_slice(&body).map_err(invalid)?)
 }
 
@@ -90,18 +90,18 @@ pub(super) async fn read_body(body: RequestBody) -> ApiResult<Bytes> {
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("request body exceeds {BODY_BYTES_MAX} bytes"),
         )),
-        Err(error) => Err(Refused::Invalid(error.to_string()).into()),
+        Err(error) => Err(AdminError::Invalid(error.to_string()).into()),
     }
 }
 
 /// Reads `limit=N` and `sort=share`; every other parameter is an error, since a mistyped one would go unnoticed.
-pub(super) fn limits_shown(query: &str) -> Result<(usize, Order), String> {
-    let (mut shown, mut order) = (LIMITS_DEFAULT, Order::Total);
+pub(super) fn read_ranking_query(query: &str) -> Result<(usize, SortOrder), String> {
+    let (mut max_rows, mut order) = (LIMITS_DEFAULT, SortOrder::Total);
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         if let Some(sort) = parameter.strip_prefix("sort=") {
             order = match sort {
-                "total" => Order::Total,
-                "share" => Order::Share,
+                "total" => SortOrder::Total,
+                "share" => SortOrder::Share,
                 _ => return Err("`sort` must be `total` or `share`".to_owned()),
             };
             continue;
@@ -110,26 +110,26 @@ pub(super) fn limits_shown(query: &str) -> Result<(usize, Order), String> {
         let number = number.ok_or_else(|| {
             format!("unknown parameter `{parameter}`: supported parameters are `limit=N` and `sort=share`")
         })?;
-        shown = read_limit(number, LIMITS_MAX)?;
+        max_rows = read_limit(number, LIMITS_MAX)?;
     }
-    Ok((shown, order))
+    Ok((max_rows, order))
 }
 
 /// Reads a query whose only parameter is an optional `limit=N`.
-pub(super) fn read_count(query: &str, most: usize) -> Result<usize, Refused> {
+pub(super) fn read_count(query: &str, max: usize) -> Result<usize, AdminError> {
     let count = match query {
         "" => Ok(LIMITS_DEFAULT),
         query => match query.strip_prefix("limit=") {
-            Some(number) => read_limit(number, most),
+            Some(number) => read_limit(number, max),
             None => Err("the only supported parameter is `limit=N`".to_owned()),
         },
     };
-    count.map_err(Refused::Invalid)
+    count.map_err(AdminError::Invalid)
 }
 
-fn read_limit(text: &str, most: usize) -> Result<usize, String> {
-    let number = text.parse().ok().filter(|number| (1..=most).contains(number));
-    number.ok_or_else(|| format!("`limit` must be between 1 and {most}"))
+fn read_limit(text: &str, max: usize) -> Result<usize, String> {
+    let number = text.parse().ok().filter(|number| (1..=max).contains(number));
+    number.ok_or_else(|| format!("`limit` must be between 1 and {max}"))
 }
 
 /// Reads `{"mode":"local"}`, or `local` as plain text.

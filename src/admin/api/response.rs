@@ -7,10 +7,10 @@ use http::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue, WWW_AUTHENTI
 use http::{Method, Response, StatusCode};
 use http_body_util::Full;
 use serde::Serialize;
-use weir_core::text::plain_json;
+use weir_core::text::sanitize_json;
 
 use crate::views::ErrorView;
-use crate::{Refused, page};
+use crate::{AdminError, page};
 
 pub(super) type AdminResponse = Response<Full<Bytes>>;
 
@@ -19,13 +19,13 @@ pub(super) struct ApiError(pub(super) StatusCode, pub(super) String);
 
 pub(super) type ApiResult<T = AdminResponse> = Result<T, ApiError>;
 
-impl From<Refused> for ApiError {
-    fn from(refused: Refused) -> Self {
-        match refused {
-            Refused::Invalid(message) => Self(StatusCode::BAD_REQUEST, message),
-            Refused::NotFound(message) => Self(StatusCode::NOT_FOUND, message),
-            Refused::Conflict(message) => Self(StatusCode::CONFLICT, message),
-            Refused::Unavailable(message) => Self(StatusCode::SERVICE_UNAVAILABLE, message),
+impl From<AdminError> for ApiError {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Invalid(message) => Self(StatusCode::BAD_REQUEST, message),
+            AdminError::NotFound(message) => Self(StatusCode::NOT_FOUND, message),
+            AdminError::Conflict(message) => Self(StatusCode::CONFLICT, message),
+            AdminError::Unavailable(message) => Self(StatusCode::SERVICE_UNAVAILABLE, message),
         }
     }
 }
@@ -36,35 +36,35 @@ pub(super) fn ok(body: &impl Serialize) -> AdminResponse {
 }
 
 pub(super) fn page() -> AdminResponse {
-    let mut answer = answer(StatusCode::OK, page::CONTENT_TYPE, page::PAGE.to_owned());
-    page::guard(answer.headers_mut());
-    answer
+    let mut response = respond(StatusCode::OK, page::CONTENT_TYPE, page::PAGE.to_owned());
+    page::add_security_headers(response.headers_mut());
+    response
 }
 
 pub(super) fn unauthorized() -> AdminResponse {
-    let mut answer = refuse(
+    let mut response = error_response(
         StatusCode::UNAUTHORIZED,
         "missing or invalid admin token: send `Authorization: Bearer TOKEN`, or set WEIR_ADMIN_TOKEN \
          for the `weir` CLI",
     );
-    answer
+    response
         .headers_mut()
         .insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-    answer
+    response
 }
 
 pub(super) fn wrong_method(method: &Method, allowed: &'static str) -> AdminResponse {
-    let mut answer = refuse(
+    let mut response = error_response(
         StatusCode::METHOD_NOT_ALLOWED,
         format!("method {method} not allowed: use {allowed}"),
     );
-    answer
+    response
         .headers_mut()
         .insert(ALLOW, HeaderValue::from_static(allowed));
-    answer
+    response
 }
 
-pub(super) fn refuse(status: StatusCode, message: impl Display) -> AdminResponse {
+pub(super) fn error_response(status: StatusCode, message: impl Display) -> AdminResponse {
     let message = message.to_string();
     json(status, &ErrorView { message })
 }
@@ -72,20 +72,20 @@ pub(super) fn refuse(status: StatusCode, message: impl Display) -> AdminResponse
 pub(super) fn json(status: StatusCode, body: &impl Serialize) -> AdminResponse {
     match serde_json::to_string(body) {
         // People read it on terminals.
-        Ok(text) => answer(status, "application/json", plain_json(&text).into_owned()),
-        Err(error) => answer(StatusCode::INTERNAL_SERVER_ERROR, "text/plain", error.to_string()),
+        Ok(text) => respond(status, "application/json", sanitize_json(&text).into_owned()),
+        Err(error) => respond(StatusCode::INTERNAL_SERVER_ERROR, "text/plain", error.to_string()),
     }
 }
 
-pub(super) fn answer(status: StatusCode, content_type: &'static str, mut body: String) -> AdminResponse {
+pub(super) fn respond(status: StatusCode, content_type: &'static str, mut body: String) -> AdminResponse {
     // A terminal shows the next prompt on a line of its own.
     if !body.ends_with('\n') {
         body.push('\n');
     }
-    let mut answer = Response::new(Full::new(Bytes::from(body)));
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+    let mut response = Response::new(Full::new(Bytes::from(body)));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    answer
+    response
 }

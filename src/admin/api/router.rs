@@ -10,66 +10,66 @@ use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Incoming};
 
-use super::auth::refusal;
+use super::auth::check_access;
 use super::handlers::Api;
 use super::request::{EndpointCall, RequestBody};
-use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, refuse, wrong_method};
-use Handler::{Later, Now};
+use super::response::{AdminResponse, ApiError, ApiResult, json, ok, page, error_response, wrong_method};
+use Handler::{Async, Immediate};
 
 /// Every endpoint: its path, the methods that it allows, and what answers it.
 pub(super) static ENDPOINTS: [(&str, &str, Handler); 25] = [
-    ("/", GET, Now(|_| page())),
-    ("/livez", GET, Now(|_| ok(&serde_json::json!({"alive": true})))),
+    ("/", GET, Immediate(|_| page())),
+    ("/livez", GET, Immediate(|_| ok(&serde_json::json!({"alive": true})))),
     (
         "/readyz",
         GET,
-        Now(|api| api.readiness(api.node.missing().is_empty())),
+        Immediate(|api| api.readiness(api.node.missing().is_empty())),
     ),
-    ("/servingz", GET, Now(|api| api.readiness(api.node.serves()))),
-    ("/metrics", GET, Now(Api::metrics)),
-    ("/v1/status", GET, Now(|api| ok(&api.node.status()))),
-    ("/v1/peers", GET, Now(|api| ok(&api.node.peers()))),
-    ("/v1/limits", GET, Later(|api, call| Box::pin(api.limits(call)))),
+    ("/servingz", GET, Immediate(|api| api.readiness(api.node.serves()))),
+    ("/metrics", GET, Immediate(Api::metrics)),
+    ("/v1/status", GET, Immediate(|api| ok(&api.node.status()))),
+    ("/v1/peers", GET, Immediate(|api| ok(&api.node.peers()))),
+    ("/v1/limits", GET, Async(|api, call| Box::pin(api.limits(call)))),
     (
         RULE,
         "GET, HEAD, PUT, PATCH, DELETE",
-        Later(|api, call| Box::pin(api.rule(call))),
+        Async(|api, call| Box::pin(api.rule(call))),
     ),
-    (RESET, "POST", Later(|api, call| Box::pin(api.reset(call)))),
-    (UNBAN, "POST", Later(|api, call| Box::pin(api.unban(call)))),
-    (BAN, "POST", Later(|api, call| Box::pin(api.change_client(call)))),
+    (RESET, "POST", Async(|api, call| Box::pin(api.reset(call)))),
+    (UNBAN, "POST", Async(|api, call| Box::pin(api.unban(call)))),
+    (BAN, "POST", Async(|api, call| Box::pin(api.change_client(call)))),
     (
         CLIENT,
         "PUT, PATCH, DELETE",
-        Later(|api, call| Box::pin(api.change_client(call))),
+        Async(|api, call| Box::pin(api.change_client(call))),
     ),
     (
         "/v1/overrides",
         GET,
-        Later(|api, call| Box::pin(api.overrides(call))),
+        Async(|api, call| Box::pin(api.overrides(call))),
     ),
-    ("/v1/usage", GET, Later(|api, call| Box::pin(api.usage(call)))),
-    ("/v1/units", GET, Now(Api::units)),
-    ("/v1/traffic", GET, Later(|api, _| Box::pin(api.traffic()))),
-    ("/v1/bans", GET, Later(|api, call| Box::pin(api.bans(call)))),
+    ("/v1/usage", GET, Async(|api, call| Box::pin(api.usage(call)))),
+    ("/v1/units", GET, Immediate(Api::units)),
+    ("/v1/traffic", GET, Async(|api, _| Box::pin(api.traffic()))),
+    ("/v1/bans", GET, Async(|api, call| Box::pin(api.bans(call)))),
     (
         PREVIEW,
         "PUT, PATCH",
-        Later(|api, call| Box::pin(api.preview(call))),
+        Async(|api, call| Box::pin(api.preview(call))),
     ),
-    ("/v1/clients", GET, Later(|api, call| Box::pin(api.client(call)))),
-    ("/v1/config", GET, Later(|api, _| Box::pin(api.config()))),
-    ("/v1/audit", GET, Now(Api::audit)),
+    ("/v1/clients", GET, Async(|api, call| Box::pin(api.client(call)))),
+    ("/v1/config", GET, Async(|api, _| Box::pin(api.config()))),
+    ("/v1/audit", GET, Immediate(Api::audit)),
     (
         "/v1/mode",
         "GET, HEAD, PUT",
-        Later(|api, call| Box::pin(api.mode(call))),
+        Async(|api, call| Box::pin(api.mode(call))),
     ),
-    ("/v1/roster", GET, Later(|api, _| Box::pin(api.roster()))),
+    ("/v1/roster", GET, Async(|api, _| Box::pin(api.roster()))),
     (
         "/v1/roster/forget",
         "POST",
-        Later(|api, call| Box::pin(api.forget(call))),
+        Async(|api, call| Box::pin(api.forget(call))),
     ),
 ];
 
@@ -77,9 +77,9 @@ const GET: &str = "GET, HEAD";
 
 pub(super) enum Handler {
     /// From what the node knows by itself.
-    Now(fn(&Api) -> AdminResponse),
+    Immediate(fn(&Api) -> AdminResponse),
     /// By what was asked, or by what others say.
-    Later(for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>),
+    Async(for<'a> fn(&'a Api, EndpointCall) -> ResponseFuture<'a>),
 }
 
 type ResponseFuture<'a> = Pin<Box<dyn Future<Output = ApiResult> + Send + 'a>>;
@@ -103,7 +103,7 @@ impl Api {
         request.extensions_mut().insert(caller);
         let response = self.handle(request).await;
         // Changes for one client log their own line.
-        let is_quiet = rule_of(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
+        let is_quiet = parse_rule_path(uri.path()).is_some_and(|(path, _)| [PREVIEW, BAN, CLIENT].contains(&path));
         if !method.is_safe() && !is_quiet && response.status().is_success() {
             weir_telemetry::log::info!(%caller, %method, path = uri.path(), "change made through the admin API");
         }
@@ -116,20 +116,20 @@ impl Api {
         B: Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let late = || refuse(StatusCode::SERVICE_UNAVAILABLE, "admin request timed out");
+        let timed_out = || error_response(StatusCode::SERVICE_UNAVAILABLE, "admin request timed out");
         let request = request.map(|body| body.map_err(io::Error::other).boxed_unsync());
-        let answer = tokio::time::timeout(TIMEOUT, self.dispatch(request)).await;
-        answer.unwrap_or_else(|_| late())
+        let response = tokio::time::timeout(TIMEOUT, self.dispatch(request)).await;
+        response.unwrap_or_else(|_| timed_out())
     }
 
     async fn dispatch(&self, request: Request<RequestBody>) -> AdminResponse {
         let path = request.uri().path();
         if path.starts_with("/v1/")
-            && let Some(refusal) = refusal(self.token.as_ref(), request.headers())
+            && let Some(rejection) = check_access(self.token.as_ref(), request.headers())
         {
-            return refusal;
+            return rejection;
         }
-        let (path, rule) = rule_of(path).unwrap_or((path, String::new()));
+        let (path, rule) = parse_rule_path(path).unwrap_or((path, String::new()));
         let Some((_, allowed, handler)) = ENDPOINTS.iter().find(|(known, ..)| *known == path) else {
             return not_found();
         };
@@ -138,18 +138,18 @@ impl Api {
             return wrong_method(request.method(), allowed);
         }
         match handler {
-            Now(answer) => answer(self),
-            Later(answer) => {
+            Immediate(handle) => handle(self),
+            Async(handle) => {
                 let query = request.uri().query().unwrap_or_default().to_owned();
-                let result = answer(self, EndpointCall { rule, query, request }).await;
-                result.unwrap_or_else(|ApiError(status, message)| refuse(status, message))
+                let result = handle(self, EndpointCall { rule, query, request }).await;
+                result.unwrap_or_else(|ApiError(status, message)| error_response(status, message))
             }
         }
     }
 }
 
 /// The endpoint below `/v1/limits/` that `path` names, and the rule in it.
-pub(super) fn rule_of(path: &str) -> Option<(&'static str, String)> {
+pub(super) fn parse_rule_path(path: &str) -> Option<(&'static str, String)> {
     let rest = path.strip_prefix("/v1/limits/").filter(|rest| !rest.is_empty())?;
     let (endpoint, name) = match rest.split_once('/') {
         None => (RULE, rest),

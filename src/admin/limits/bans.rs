@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use weir_core::decide::Ban;
 
-use super::counter_rows::Sweeps;
+use super::counter_rows::TableScanner;
 use super::peer_state::Survey;
 use crate::Node;
 use crate::views::{BanView, BansView, rfc3339};
 
 /// Returns the `shown` bans that end last. Scans the counter table.
-pub(crate) async fn list(node: &Arc<dyn Node>, sweeps: &Sweeps, shown: usize) -> BansView {
-    let mut bans = sweeps.run(node, |limiter, now| limiter.bans(now)).await;
+pub(crate) async fn list(node: &Arc<dyn Node>, scanner: &TableScanner, max_rows: usize) -> BansView {
+    let mut bans = scanner.run(node, |limiter, now| limiter.bans(now)).await;
     let total = bans.len() as u64;
     bans.sort_by_key(|ban| Reverse(ban.until));
-    bans.truncate(shown);
+    bans.truncate(max_rows);
     let mut survey = Survey::default();
     survey
         .find_names(node, bans.iter().map(|ban| (ban.rule, ban.key)).collect())

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use weir_core::clients::{ClientId, OverrideKind, Question, counts_service, family_id, search_term};
+use weir_core::clients::{ClientId, OverrideKind, SurveyQuery, has_service_key, family_id, search_term};
 use weir_core::decide::{Limiter, WindowState};
 use weir_core::table::RowRef;
 use weir_core::{CountBy, Hits, IpPrefixes, KeyHash, Money, RowKey, Rule, UnixMillis};
 
 use super::client_overrides;
-use super::counter_rows::{Sweeps, row_view};
-use super::family::Family;
-use super::occupancy::{Usage, peek};
-use super::peer_state::{Survey, question_about};
+use super::counter_rows::{TableScanner, row_view};
+use super::family::RuleFamily;
+use super::occupancy::{Occupancy, peek};
+use super::peer_state::{Survey, keys_question};
 use crate::Node;
 use crate::node::ClientAdmin;
 use crate::views::{ClientReport, ClientWindowView, LimitView, rfc3339};
@@ -24,9 +24,9 @@ const MATCHES_MAX: usize = 10_000;
 const KEYS_MAX: usize = 200;
 
 /// The keys that a name may stand for under one rule.
-struct Candidates {
+struct CandidateKeys {
     /// The place of the rule.
-    place: usize,
+    rule_index: usize,
     /// The keys that follow from the name.
     derived: Vec<KeyHash>,
     /// The keys whose recorded names contain it, or keys that all clients share.
@@ -34,7 +34,7 @@ struct Candidates {
 }
 
 /// Returns every limit that the client `name` is counted in.
-pub(crate) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) -> ClientReport {
+pub(crate) async fn report(node: &Arc<dyn Node>, scanner: &TableScanner, name: &str) -> ClientReport {
     let mut report = ClientReport {
         client: name.to_owned(),
         windows: Vec::new(),
@@ -42,38 +42,38 @@ pub(crate) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) ->
         overrides: Vec::new(),
         notes: Vec::new(),
     };
-    let question = search_for(node.limiter(), name);
-    let mut survey = Survey::of_peers(&**node, question.clone()).await;
-    let (asked, client) = (Arc::clone(node), name.to_owned());
-    let found = sweeps.run(node, move |limiter, now| {
+    let question = search_question(node.limiter(), name);
+    let mut survey = Survey::from_peers(&**node, question.clone()).await;
+    let (task_node, client) = (Arc::clone(node), name.to_owned());
+    let found = scanner.run(node, move |limiter, now| {
         let mut matches = std::mem::take(&mut survey.matches);
         matches.extend(limiter.names().keys(&client));
-        if !question.search.is_empty() {
-            let search = Question {
-                entries: 0,
+        if !question.search_terms.is_empty() {
+            let search = SurveyQuery {
+                top_count: 0,
                 ..question
             };
             let clients = limiter.clients();
-            matches.extend(clients.answer(&search, now).matches.into_iter().map(KeyHash));
-            matches.extend(clients.find_shared(|name| search.matches(name), MATCHES_MAX));
+            matches.extend(clients.answer_query(&search, now).matches.into_iter().map(KeyHash));
+            matches.extend(clients.find_shared_keys(|name| search.matches(name), MATCHES_MAX));
         }
         survey.add_local(limiter, now);
-        let candidates = candidates(&*asked, &survey, &client, &matches);
+        let candidates = candidates(&*task_node, &survey, &client, &matches);
         (survey, candidates)
     });
     let (mut survey, candidates) = found.await;
     add_loads(&**node, &mut survey, &candidates).await;
-    let (asked, client) = (Arc::clone(node), name.to_owned());
-    let selected = sweeps.run(node, move |_, _| {
-        let keys = match asked.client_admin() {
-            Some(admin) => select(&*asked, admin, &survey, &candidates, &mut report),
-            None => asked.keys_of(&client),
+    let (task_node, client) = (Arc::clone(node), name.to_owned());
+    let selected = scanner.run(node, move |_, _| {
+        let keys = match task_node.client_admin() {
+            Some(admin) => select(&*task_node, admin, &survey, &candidates, &mut report),
+            None => task_node.keys_of(&client),
         };
         (survey, keys, report)
     });
     let (mut survey, keys, mut report) = selected.await;
-    if !survey.silent.is_empty() {
-        let nodes = survey.silent.join(", ");
+    if !survey.unresponsive.is_empty() {
+        let nodes = survey.unresponsive.join(", ");
         report.notes.push(format!(
             "No answer from {nodes}: requests in flight and recent names there are not included."
         ));
@@ -83,7 +83,7 @@ pub(crate) async fn report(node: &Arc<dyn Node>, sweeps: &Sweeps, name: &str) ->
     report
 }
 
-fn search_for(limiter: &Limiter, name: &str) -> Question {
+fn search_question(limiter: &Limiter, name: &str) -> SurveyQuery {
     let has_parts = |rule: &Rule| {
         matches!(rule.count_by, CountBy::Descriptor | CountBy::Credential)
             || rule.count_by.key_parts().len() > 1
@@ -96,38 +96,38 @@ fn search_for(limiter: &Limiter, name: &str) -> Question {
         .into_iter()
         .chain(network);
     let is_needed = limiter.rules().iter().any(|(_, rule)| has_parts(rule));
-    Question {
-        search: spellings
+    SurveyQuery {
+        search_terms: spellings
             .filter(|_| is_needed)
             .map(|it| search_term(&it))
             .collect(),
-        entries: Question::ENTRIES_MAX,
-        ..Question::default()
+        top_count: SurveyQuery::ENTRIES_MAX,
+        ..SurveyQuery::default()
     }
 }
 
-fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash]) -> Vec<Candidates> {
+fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash]) -> Vec<CandidateKeys> {
     let (Some(admin), rules) = (node.client_admin(), node.limiter().rules()) else {
         return Vec::new();
     };
     let matches: BTreeSet<_> = matches.iter().copied().collect();
-    let mut all: Vec<_> = Family::all(&rules).into_values().collect();
-    all.sort_unstable_by_key(|family| family.place);
-    let of_family = |family: Family<'_>| {
-        let derived = admin.keys_under(family.rule, name);
+    let mut all: Vec<_> = RuleFamily::all(&rules).into_values().collect();
+    all.sort_unstable_by_key(|family| family.rule_index);
+    let of_family = |family: RuleFamily<'_>| {
+        let derived = admin.candidate_keys(family.rule, name);
         let mut others = matches.clone();
-        if counts_service(family.rule) {
+        if has_service_key(family.rule) {
             let denied = survey
                 .denied_keys()
-                .filter(|(place, _)| family.members.iter().any(|it| it.0 == *place));
+                .filter(|(index, _)| family.members.iter().any(|it| it.0 == *index));
             others = denied.map(|(_, key)| key).collect();
             if family.rule.count_by == CountBy::All {
-                others.extend(admin.keys_under(family.rule, "all"));
+                others.extend(admin.candidate_keys(family.rule, "all"));
             }
         }
         others.extend(admin.group_key(family.rule, name));
-        Candidates {
-            place: family.place,
+        CandidateKeys {
+            rule_index: family.rule_index,
             others: others.into_iter().filter(|key| !derived.contains(key)).collect(),
             derived,
         }
@@ -136,42 +136,42 @@ fn candidates(node: &dyn Node, survey: &Survey, name: &str, matches: &[KeyHash])
 }
 
 /// Asks the peers for the requests in flight and the tokens of `candidates`.
-async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[Candidates]) {
+async fn add_loads(node: &dyn Node, survey: &mut Survey, candidates: &[CandidateKeys]) {
     let rules = node.limiter().rules();
-    let families = Family::all(&rules);
+    let families = RuleFamily::all(&rules);
     let mut keys = Vec::new();
     for it in candidates {
-        let family = rules.get(it.place).and_then(|rule| families.get(&*rule.name));
-        for (place, _) in family
+        let family = rules.get(it.rule_index).and_then(|rule| families.get(&*rule.name));
+        for (index, _) in family
             .iter()
             .flat_map(|it| &it.members)
             .filter(|(_, rule)| !rule.has_only_windows())
         {
-            keys.extend(it.derived.iter().chain(&it.others).map(|key| (*place, *key)));
+            keys.extend(it.derived.iter().chain(&it.others).map(|key| (*index, *key)));
         }
     }
     if !keys.is_empty() {
-        survey.ask(node, question_about(node.limiter(), &keys)).await;
+        survey.query(node, keys_question(node.limiter(), &keys)).await;
     }
 }
 
 /// The state of one key under one rule or tier.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing {
+enum LimitStatus {
     Exhausted,
     Used,
     Unused,
 }
 
-fn standing(
+fn status(
     limiter: &Limiter,
     survey: &Survey,
-    (place, rule): (usize, &Rule),
+    (index, rule): (usize, &Rule),
     key: KeyHash,
     now: UnixMillis,
-) -> Standing {
-    let windows = peek(limiter, place, key, Hits::ONE, now);
-    let usages = Usage::read(limiter, (place, rule), key, survey.load(place, key), now);
+) -> LimitStatus {
+    let windows = peek(limiter, index, key, Hits::ONE, now);
+    let usages = Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now);
     let states = windows
         .iter()
         .copied()
@@ -186,12 +186,12 @@ fn standing(
             rule.hits.get().into()
         }
     };
-    if limiter.banned_until(place, key, now).is_some() || states.iter().any(|it| it.remaining < cost(it)) {
-        Standing::Exhausted
+    if limiter.banned_until(index, key, now).is_some() || states.iter().any(|it| it.remaining < cost(it)) {
+        LimitStatus::Exhausted
     } else if states.iter().any(|it| it.remaining < it.limit) || usages.iter().any(|it| it.used > 0) {
-        Standing::Used
+        LimitStatus::Used
     } else {
-        Standing::Unused
+        LimitStatus::Unused
     }
 }
 
@@ -200,17 +200,17 @@ fn select(
     node: &dyn Node,
     admin: &dyn ClientAdmin,
     survey: &Survey,
-    candidates: &[Candidates],
+    candidates: &[CandidateKeys],
     report: &mut ClientReport,
 ) -> Vec<(usize, KeyHash)> {
     let (limiter, now, name) = (node.limiter(), node.now(), report.client.clone());
     let rules = limiter.rules();
-    let (families, mut selected) = (Family::all(&rules), Vec::new());
+    let (families, mut selected) = (RuleFamily::all(&rules), Vec::new());
     for it in candidates
         .iter()
         .filter(|it| it.derived.len() + it.others.len() > 0)
     {
-        let Some(family) = rules.get(it.place).and_then(|rule| families.get(&*rule.name)) else {
+        let Some(family) = rules.get(it.rule_index).and_then(|rule| families.get(&*rule.name)) else {
             continue;
         };
         let selection = admin.select(family.rule, &name);
@@ -227,16 +227,16 @@ fn select(
             let client = ClientId::new(family_id(family.rule), key);
             let limits = limiter.clients().get(OverrideKind::Limits, client, now);
             let is_banned = limiter.clients().get(OverrideKind::Ban, client, now).is_some();
-            let mut found = tiers_of(limiter, survey, (family, &tiers), selection.is_by_model, key, now);
+            let mut found = used_tiers(limiter, survey, (family, &tiers), selection.is_by_model, key, now);
             if found.is_empty() && (is_derived && is_expected || is_banned || limits.is_some()) {
-                found.extend(tiers.last().map(|(place, _)| (Standing::Unused, *place)));
+                found.extend(tiers.last().map(|(index, _)| (LimitStatus::Unused, *index)));
             }
-            for (standing, place) in found {
-                let standing = if is_banned { Standing::Exhausted } else { standing };
-                let is_own =
-                    !counts_service(family.rule) || is_derived && family.rule.count_by != CountBy::All;
-                if is_own || standing == Standing::Exhausted {
-                    selected.push((standing, place, key));
+            for (status, index) in found {
+                let status = if is_banned { LimitStatus::Exhausted } else { status };
+                let is_per_client =
+                    !has_service_key(family.rule) || is_derived && family.rule.count_by != CountBy::All;
+                if is_per_client || status == LimitStatus::Exhausted {
+                    selected.push((status, index, key));
                 }
             }
             report
@@ -246,44 +246,44 @@ fn select(
     }
     selected.sort_unstable();
     selected.truncate(KEYS_MAX);
-    let mut keys: Vec<_> = selected.into_iter().map(|(_, place, key)| (place, key)).collect();
-    keys.sort_by_key(|(place, _)| *place);
-    for &(place, key) in &keys {
-        let Some(rule) = rules.get(place) else { continue };
+    let mut keys: Vec<_> = selected.into_iter().map(|(_, index, key)| (index, key)).collect();
+    keys.sort_by_key(|(index, _)| *index);
+    for &(index, key) in &keys {
+        let Some(rule) = rules.get(index) else { continue };
         report
             .notes
-            .extend(cost_note(limiter, admin, (place, rule), key, now));
+            .extend(cost_note(limiter, admin, (index, rule), key, now));
     }
     keys
 }
 
 /// Returns the places among `tiers` under which `key` counts.
-fn tiers_of(
+fn used_tiers(
     limiter: &Limiter,
     survey: &Survey,
-    (family, tiers): (&Family<'_>, &[(usize, &Rule)]),
+    (family, tiers): (&RuleFamily<'_>, &[(usize, &Rule)]),
     is_by_model: bool,
     key: KeyHash,
     now: UnixMillis,
-) -> Vec<(Standing, usize)> {
-    let of = |tier: &(usize, &Rule)| (standing(limiter, survey, *tier, key, now), tier.0);
+) -> Vec<(LimitStatus, usize)> {
+    let with_status = |tier: &(usize, &Rule)| (status(limiter, survey, *tier, key, now), tier.0);
     if let Some(tier) = family
-        .tracked(limiter, key, now)
+        .tracked_tier(limiter, key, now)
         .filter(|tier| !is_by_model && tiers.iter().any(|it| it.0 == tier.0))
     {
-        return vec![of(&tier)];
+        return vec![with_status(&tier)];
     }
     // The usage of a shared counter says nothing about the tier.
     let is_evidence = |(at, (_, rule)): &(usize, &(usize, &Rule))| {
         at + 1 == tiers.len() || !limiter.clients().traits(rule).shares_counters
     };
-    let standings = tiers
+    let statuses = tiers
         .iter()
         .enumerate()
         .filter(is_evidence)
-        .map(|(_, tier)| of(tier));
-    standings
-        .filter(|(standing, _)| *standing != Standing::Unused)
+        .map(|(_, tier)| with_status(tier));
+    statuses
+        .filter(|(status, _)| *status != LimitStatus::Unused)
         .collect()
 }
 
@@ -291,17 +291,17 @@ fn tiers_of(
 fn cost_note(
     limiter: &Limiter,
     admin: &dyn ClientAdmin,
-    (place, rule): (usize, &Rule),
+    (index, rule): (usize, &Rule),
     key: KeyHash,
     now: UnixMillis,
 ) -> Option<String> {
-    let states = peek(limiter, place, key, rule.hits, now)
+    let states = peek(limiter, index, key, rule.hits, now)
         .into_iter()
         .filter(|state| !state.is_concurrency());
-    let left = states
+    let remaining = states
         .map(|state| state.remaining)
         .min()
-        .filter(|left| *left > 0 && !rule.options.shadow)?;
+        .filter(|remaining| *remaining > 0 && !rule.options.shadow)?;
     let routes = admin
         .route_costs(rule)
         .into_iter()
@@ -312,7 +312,7 @@ fn cost_note(
         .by_method
         .iter()
         .map(|(method, hits)| (method.to_string(), hits.get().into()));
-    let denied = routes.chain(methods).filter(|(_, cost)| *cost > left);
+    let denied = routes.chain(methods).filter(|(_, cost)| *cost > remaining);
     let counts_money = admin.money_rules().contains(&rule.name);
     let in_unit = |hits: u64| match counts_money {
         true => Money(hits).to_string(),
@@ -321,8 +321,8 @@ fn cost_note(
     let denied: Vec<_> = denied
         .map(|(what, cost)| format!("{what} (cost {})", in_unit(cost)))
         .collect();
-    let (name, left, list) = (&rule.name, in_unit(left), denied.join(", "));
-    (!denied.is_empty()).then(|| format!("Rule \"{name}\" has {left} left, and denies {list}."))
+    let (name, remaining, list) = (&rule.name, in_unit(remaining), denied.join(", "));
+    (!denied.is_empty()).then(|| format!("Rule \"{name}\" has {remaining} left, and denies {list}."))
 }
 
 /// Returns the limits of `keys`: first their windows, then their other limits.
@@ -330,8 +330,8 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
     let (limiter, now) = (node.limiter(), node.now());
     let rules = limiter.rules();
     let (mut windows, mut others) = (Vec::new(), Vec::new());
-    for &(place, key) in keys {
-        let Some(rule) = rules.get(place) else { continue };
+    for &(index, key) in keys {
+        let Some(rule) = rules.get(index) else { continue };
         let view = |counted: LimitView, admits, reset_seconds| ClientWindowView {
             counted: LimitView {
                 name: survey.name(limiter, key),
@@ -342,7 +342,7 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             admits,
             reset_seconds,
         };
-        for state in peek(limiter, place, key, rule.hits, now)
+        for state in peek(limiter, index, key, rule.hits, now)
             .into_iter()
             .filter(WindowState::is_window)
         {
@@ -350,7 +350,7 @@ async fn views(node: &dyn Node, survey: &Survey, keys: &[(usize, KeyHash)]) -> V
             let admits = state.remaining >= u64::from(rule.hits.get());
             windows.push((view(counted, admits, state.reset_seconds), row));
         }
-        for usage in Usage::read(limiter, (place, rule), key, survey.load(place, key), now) {
+        for usage in Occupancy::read(limiter, (index, rule), key, survey.load(index, key), now) {
             let reset_seconds = usage.state.map_or(0, |state| state.reset_seconds);
             others.push(view(usage.view(rule, now), usage.admits(rule), reset_seconds));
         }

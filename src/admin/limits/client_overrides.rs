@@ -5,21 +5,21 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use weir_core::clients::{ClientId, Override, OverrideKind, Question, family_id};
+use weir_core::clients::{ClientId, Override, OverrideKind, SurveyQuery, family_id};
 use weir_core::decide::Limiter;
 use weir_core::{CountBy, KeyHash, LimitKind, Money, Rule, RuleError, SyncMode, UnixMillis, WindowLimit};
 
-use super::family::Family;
-use crate::node::{ClientAdmin, admin_of};
+use super::family::RuleFamily;
+use crate::node::{ClientAdmin, require_client_admin};
 use crate::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView, ResetRequest, rfc3339};
-use crate::{Node, Refused};
+use crate::{Node, AdminError};
 
 /// The longest duration of a temporary override.
 const SECONDS_MAX: u64 = 366 * 86_400;
 
 /// A change for one client.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Change {
+pub(crate) enum ClientChange {
     /// Replace its runtime limits.
     Set,
     /// Add to them.
@@ -29,7 +29,7 @@ pub(crate) enum Change {
     Unban,
 }
 
-impl Change {
+impl ClientChange {
     fn kind(self) -> OverrideKind {
         match self {
             Self::Set | Self::Amend | Self::Unset => OverrideKind::Limits,
@@ -46,31 +46,31 @@ impl Change {
 pub(crate) async fn apply(
     node: &dyn Node,
     rule: &str,
-    (change, request): (Change, OverrideRequest),
+    (change, request): (ClientChange, OverrideRequest),
     caller: Option<SocketAddr>,
-) -> Result<OverrideChange, Refused> {
-    let (admin, limiter, now) = (admin_of(node)?, node.limiter(), node.now());
+) -> Result<OverrideChange, AdminError> {
+    let (admin, limiter, now) = (require_client_admin(node)?, node.limiter(), node.now());
     let (rules, clients) = (limiter.rules(), limiter.clients());
-    let family = Family::find(&rules, rule)?;
+    let family = RuleFamily::find(&rules, rule)?;
     let (rule, kind) = (family.rule, change.kind());
     let counts_money = admin.money_rules().contains(&rule.name);
-    let who = ResetRequest {
+    let target = ResetRequest {
         client: request.client.clone(),
         key: request.key.clone(),
     };
-    let key = admin.key_of(rule, &who)?;
+    let key = admin.resolve_key(rule, &target)?;
     let client = ClientId::new(family_id(rule), key);
     let previous = clients.get(kind, client, now);
     let is_counted = family
         .members
         .iter()
-        .any(|(place, _)| clients.is_counted(*place, key, now));
+        .any(|(index, _)| clients.has_usage(*index, key, now));
     let (limits, until) = if !change.is_removal() {
         check_client(admin, rule, &request, is_counted || previous.is_some())?;
-        let kept = previous.as_ref().filter(|_| change == Change::Amend);
+        let retained = previous.as_ref().filter(|_| change == ClientChange::Amend);
         let rules = (&family, counts_money);
-        let limits = read_limits(limiter, rules, key, (change, &request), kept, now)?;
-        (limits, read_end(change, &request, now)?)
+        let limits = read_limits(limiter, rules, key, (change, &request), retained, now)?;
+        (limits, read_expiry(change, &request, now)?)
     } else if previous.is_some() {
         (Vec::new(), UnixMillis(0))
     } else {
@@ -78,14 +78,14 @@ pub(crate) async fn apply(
             "this client has no runtime limit under rule `{}`; `weir limits clients` lists them",
             rule.name
         );
-        return Err(Refused::NotFound(problem));
+        return Err(AdminError::NotFound(problem));
     };
-    let shown = clients.name(key);
-    let name = shown.clone().filter(|_| !clients.counts_credentials(rule));
+    let display_name = clients.name(key);
+    let name = display_name.clone().filter(|_| !clients.counts_credentials(rule));
     // A removal does not expire, so it keeps no name.
     let stored = name.clone().filter(|_| !change.is_removal());
     let written = clients.write(kind, (client, stored.unwrap_or_default()), limits, until, now);
-    let written = written.map_err(|error| Refused::Conflict(error.to_string()))?;
+    let written = written.map_err(|error| AdminError::Conflict(error.to_string()))?;
     let (old, new) = (describe(previous.as_ref(), now), describe(Some(&written), now));
     let caller = caller.map(|address| address.to_string());
     match kind {
@@ -96,24 +96,24 @@ pub(crate) async fn apply(
             weir_telemetry::log::info!(caller, rule = rule.name, client = name, %key, old, new, "client ban changed");
         }
     }
-    let question = Question {
+    let question = SurveyQuery {
         change: Some((kind, written.clone())),
-        ..Question::default()
+        ..SurveyQuery::default()
     };
-    let (replies, saved) = tokio::join!(admin.ask_peers(question), admin.save_changes());
+    let (replies, saved) = tokio::join!(admin.query_peers(question), admin.save_changes());
     saved?;
-    let unaware = replies
+    let unconfirmed = replies
         .into_iter()
-        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_refused));
+        .filter(|(_, answer)| answer.as_ref().is_none_or(|it| it.is_change_rejected));
     let show = |record: &Override| OverrideView {
-        name: shown.clone(),
+        name: display_name.clone(),
         ..view(limiter, rule, record)
     };
     Ok(OverrideChange {
         current: show(&written),
         previous: previous.as_ref().map(show),
         is_counted,
-        unaware: unaware.map(|(replica, _)| replica.node.to_string()).collect(),
+        unaware: unconfirmed.map(|(replica, _)| replica.node.to_string()).collect(),
     })
 }
 
@@ -121,16 +121,16 @@ pub(crate) async fn apply(
 pub(crate) async fn lift_ban(
     node: &dyn Node,
     rule: &str,
-    who: &ResetRequest,
+    target: &ResetRequest,
     caller: Option<SocketAddr>,
-) -> Result<Option<String>, Refused> {
+) -> Result<Option<String>, AdminError> {
     let request = OverrideRequest {
-        client: who.client.clone(),
-        key: who.key.clone(),
+        client: target.client.clone(),
+        key: target.key.clone(),
         ..OverrideRequest::default()
     };
-    match apply(node, rule, (Change::Unban, request), caller).await {
-        Err(unsaved @ Refused::Unavailable(_)) if node.client_admin().is_some() => Err(unsaved),
+    match apply(node, rule, (ClientChange::Unban, request), caller).await {
+        Err(unsaved @ AdminError::Unavailable(_)) if node.client_admin().is_some() => Err(unsaved),
         lifted => Ok(lifted.ok().map(|it| it.current.key)),
     }
 }
@@ -140,11 +140,11 @@ fn check_client(
     rule: &Rule,
     request: &OverrideRequest,
     is_known: bool,
-) -> Result<(), Refused> {
+) -> Result<(), AdminError> {
     if rule.count_by == CountBy::Descriptor {
         let problem =
             "descriptors take no per-client limits or bans: add the value to the domain's configuration";
-        return Err(Refused::Conflict(problem.to_owned()));
+        return Err(AdminError::Conflict(problem.to_owned()));
     }
     let Some(name) = &request.client else {
         return Ok(());
@@ -152,10 +152,10 @@ fn check_client(
     let selection = admin.select(rule, name);
     if !is_known && selection.is_configured == Some(false) {
         let problem = format!("{} `{name}` not found in the configuration", rule.count_by);
-        return Err(Refused::NotFound(problem));
+        return Err(AdminError::NotFound(problem));
     }
     if selection.tiers.is_empty() {
-        return Err(Refused::Conflict(format!(
+        return Err(AdminError::Conflict(format!(
             "rule `{}` exempts `{name}` or does not select it, so this would have no effect: change `exempt` or `for` first",
             rule.name
         )));
@@ -163,11 +163,11 @@ fn check_client(
     Ok(())
 }
 
-fn read_end(change: Change, request: &OverrideRequest, now: UnixMillis) -> Result<UnixMillis, Refused> {
+fn read_expiry(change: ClientChange, request: &OverrideRequest, now: UnixMillis) -> Result<UnixMillis, AdminError> {
     match request.seconds {
         Some(seconds @ 1..=SECONDS_MAX) => Ok(now.plus(Duration::from_secs(seconds))),
-        None if change != Change::Ban => Ok(Override::FOREVER),
-        _ => Err(Refused::Invalid(format!(
+        None if change != ClientChange::Ban => Ok(Override::FOREVER),
+        _ => Err(AdminError::Invalid(format!(
             "`seconds` must be between 1 and {SECONDS_MAX} (366 days)"
         ))),
     }
@@ -176,40 +176,40 @@ fn read_end(change: Change, request: &OverrideRequest, now: UnixMillis) -> Resul
 /// Returns the limits of `request`, after those of `kept` that they do not replace.
 fn read_limits(
     limiter: &Limiter,
-    (family, counts_money): (&Family<'_>, bool),
+    (family, counts_money): (&RuleFamily<'_>, bool),
     key: KeyHash,
-    (change, request): (Change, &OverrideRequest),
-    kept: Option<&Override>,
+    (change, request): (ClientChange, &OverrideRequest),
+    retained: Option<&Override>,
     now: UnixMillis,
-) -> Result<Vec<WindowLimit>, Refused> {
+) -> Result<Vec<WindowLimit>, AdminError> {
     let (rule, name) = (family.rule, &family.rule.name);
-    if change == Change::Ban {
+    if change == ClientChange::Ban {
         return match (request.windows.is_empty(), rule.options.shadow) {
-            (false, _) => Err(Refused::Invalid("a ban has no `windows`".to_owned())),
-            (_, true) => Err(Refused::Conflict(format!(
+            (false, _) => Err(AdminError::Invalid("a ban has no `windows`".to_owned())),
+            (_, true) => Err(AdminError::Conflict(format!(
                 "rule `{name}` is in shadow mode, and denies no request"
             ))),
             _ => Ok(Vec::new()),
         };
     }
     if request.windows.is_empty() {
-        return Err(Refused::Invalid(
+        return Err(AdminError::Invalid(
             "`windows` needs at least one limit, such as `5/minute`".to_owned(),
         ));
     }
     if rule.mode_in(limiter.mode()) == SyncMode::Bounded {
-        return Err(Refused::Conflict(format!(
+        return Err(AdminError::Conflict(format!(
             "rule `{name}` is in bounded mode, which allocates tokens by one limit for all clients: add a tier for this client"
         )));
     }
     let tiers = family
-        .tracked(limiter, key, now)
+        .tracked_tier(limiter, key, now)
         .map_or_else(|| family.members.clone(), |tier| vec![tier]);
     let mut limits: Vec<WindowLimit> = Vec::new();
     for text in &request.windows {
         let limit: WindowLimit = Money::to_hits(text, counts_money)
             .and_then(|hits| hits.parse())
-            .map_err(|error: RuleError| Refused::Invalid(error.to_string()))?;
+            .map_err(|error: RuleError| AdminError::Invalid(error.to_string()))?;
         let problem = if matches!(limit.kind(), LimitKind::Queue | LimitKind::Ban { .. }) {
             "a client cannot have its own queue or ban setting".to_owned()
         } else if !tiers
@@ -225,7 +225,7 @@ fn read_limits(
                 });
             let known = known.collect::<Vec<_>>().join(", ");
             format!("it must replace a limit of the same kind and period, and rule `{name}` has {known}")
-        } else if limit.cost_max().is_some_and(|most| most < rule.hits.get().into()) {
+        } else if limit.cost_max().is_some_and(|max| max < rule.hits.get().into()) {
             let cost = match counts_money {
                 true => format!(
                     "{} (put amounts with `$` in single quotes)",
@@ -240,17 +240,17 @@ fn read_limits(
             limits.push(limit);
             continue;
         };
-        return Err(Refused::Invalid(format!("invalid limit `{text}`: {problem}")));
+        return Err(AdminError::Invalid(format!("invalid limit `{text}`: {problem}")));
     }
-    let kept = kept.iter().flat_map(|it| &it.limits.0).copied();
+    let retained = retained.iter().flat_map(|it| &it.limits.0).copied();
     let is_enforced = |limit: &WindowLimit| {
         family
             .members
             .iter()
             .any(|(_, tier)| limiter.clients().is_enforced(tier, *limit))
     };
-    let kept = kept.filter(|old| is_enforced(old) && !limits.iter().any(|new| new.replaces(*old)));
-    Ok(kept.chain(limits.iter().copied()).collect())
+    let retained = retained.filter(|old| is_enforced(old) && !limits.iter().any(|new| new.replaces(*old)));
+    Ok(retained.chain(limits.iter().copied()).collect())
 }
 
 /// Returns the value of an override for the log.
@@ -258,7 +258,7 @@ fn describe(record: Option<&Override>, now: UnixMillis) -> String {
     let Some(record) = record.filter(|it| it.is_active(now)) else {
         return "none".to_owned();
     };
-    let limits = record.limits.texts().join(", ");
+    let limits = record.limits.to_strings().join(", ");
     let value = if limits.is_empty() { "banned" } else { &limits };
     match record.until() {
         Override::FOREVER => value.to_owned(),
@@ -272,7 +272,7 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
         rule: rule.name.clone(),
         key: key.to_string(),
         name: limiter.clients().name(key),
-        windows: record.limits.texts(),
+        windows: record.limits.to_strings(),
         since: rfc3339(record.since()),
         until: Some(record.until())
             .filter(|until| *until != Override::FOREVER && until.0 > 0)
@@ -284,12 +284,12 @@ pub(crate) fn view(limiter: &Limiter, rule: &Rule, record: &Override) -> Overrid
 pub(crate) fn list(
     limiter: &Limiter,
     now: UnixMillis,
-    shown: usize,
+    max_rows: usize,
 ) -> (OverridesView, Vec<(usize, KeyHash)>) {
     let (rules, mut all) = (limiter.rules(), Vec::new());
     let owners = rules.iter().filter(|(_, rule)| rule.overrides.is_none());
     let owners: HashMap<_, _> = owners
-        .map(|(place, rule)| (family_id(rule), (place, rule)))
+        .map(|(index, rule)| (family_id(rule), (index, rule)))
         .collect();
     limiter.clients().for_each(OverrideKind::Limits, now, |record| {
         let owner = owners.get(&record.client.family());
@@ -297,10 +297,10 @@ pub(crate) fn list(
     });
     let total = all.len() as u64;
     all.sort_by_key(|(_, record)| Reverse(record.since()));
-    all.truncate(shown);
+    all.truncate(max_rows);
     let entries = all
         .iter()
-        .map(|((place, rule), record)| (view(limiter, rule, record), (*place, record.client.key())));
+        .map(|((index, rule), record)| (view(limiter, rule, record), (*index, record.client.key())));
     let (overrides, keys) = entries.unzip();
     (OverridesView { total, overrides }, keys)
 }

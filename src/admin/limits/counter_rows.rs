@@ -10,7 +10,7 @@ use weir_core::readings::{RowCount, RowCounts};
 use weir_core::table::RowView;
 use weir_core::{KeyHash, Period, RowKey, Rule, RuleId, UnixMillis};
 
-use super::family::Family;
+use super::family::RuleFamily;
 use crate::Node;
 use crate::views::{LimitView, ReplicaView, rfc3339};
 
@@ -18,9 +18,9 @@ use crate::views::{LimitView, ReplicaView, rfc3339};
 const RESETS_MAX: u64 = 1_000;
 
 /// Runs one scan of the counter table at a time. A million rows take a good part of a second.
-pub(crate) struct Sweeps(Arc<Semaphore>);
+pub(crate) struct TableScanner(Arc<Semaphore>);
 
-impl Sweeps {
+impl TableScanner {
     pub(crate) fn new() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
@@ -29,22 +29,22 @@ impl Sweeps {
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         node: &Arc<dyn Node>,
-        sweep: impl FnOnce(&Limiter, UnixMillis) -> T + Send + 'static,
+        scan: impl FnOnce(&Limiter, UnixMillis) -> T + Send + 'static,
     ) -> T {
         let node = Arc::clone(node);
-        let turn = Arc::clone(&self.0).acquire_owned().await.expect("never closed");
-        let swept = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
-            sweep(node.limiter(), node.now())
+        let permit = Arc::clone(&self.0).acquire_owned().await.expect("never closed");
+        let result = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            scan(node.limiter(), node.now())
         });
-        swept.await.expect("a sweep does not panic")
+        result.await.expect("a sweep does not panic")
     }
 }
 
 /// The owners of rows.
-pub(crate) struct Owners<'r> {
+pub(crate) struct RowOwners<'r> {
     limiter: &'r Limiter,
-    pub(crate) families: HashMap<&'r str, Family<'r>>,
+    pub(crate) families: HashMap<&'r str, RuleFamily<'r>>,
     by_id: HashMap<RuleId, (usize, &'r Rule, Period)>,
     /// The client of each row that belongs to a reset client, with the resets before that row and in all.
     resets: HashMap<RowKey, (KeyHash, u64, u64)>,
@@ -52,9 +52,9 @@ pub(crate) struct Owners<'r> {
 
 /// The limit and the client of a row.
 #[derive(Clone, Copy)]
-pub(crate) struct Owner<'r> {
+pub(crate) struct RowOwner<'r> {
     /// The place of `rule`.
-    pub(crate) place: usize,
+    pub(crate) rule_index: usize,
     /// The rule or tier. If several share the row, the client's.
     pub(crate) rule: &'r Rule,
     pub(crate) period: Period,
@@ -65,17 +65,17 @@ pub(crate) struct Owner<'r> {
     pub(crate) is_current: bool,
 }
 
-impl<'r> Owners<'r> {
+impl<'r> RowOwners<'r> {
     /// Scans the table if any client has been reset.
     pub(crate) fn new(limiter: &'r Limiter, rules: &'r Rules) -> Self {
         let windows = rules
             .iter()
-            .flat_map(|(place, rule)| rule.counted_windows().map(move |it| (place, rule, it.period)));
-        Self::of_windows(limiter, rules, windows)
+            .flat_map(|(index, rule)| rule.counted_windows().map(move |it| (index, rule, it.period)));
+        Self::for_windows(limiter, rules, windows)
     }
 
-    /// Like [`Owners::new`], for these periods of the rules at these places.
-    pub(crate) fn of_windows(
+    /// Like [`RowOwners::new`], for these periods of the rules at these places.
+    pub(crate) fn for_windows(
         limiter: &'r Limiter,
         rules: &'r Rules,
         windows: impl Iterator<Item = (usize, &'r Rule, Period)>,
@@ -91,18 +91,18 @@ impl<'r> Owners<'r> {
         }
         Self {
             limiter,
-            families: Family::all(rules),
+            families: RuleFamily::all(rules),
             by_id,
             resets,
         }
     }
 
     /// Returns the owner of `row` at `time`; `None` if this node has no such rule.
-    pub(crate) fn of(&self, row: &RowKey, time: UnixMillis) -> Option<Owner<'r>> {
-        let &(place, rule, period) = self.by_id.get(&row.rule)?;
+    pub(crate) fn get(&self, row: &RowKey, time: UnixMillis) -> Option<RowOwner<'r>> {
+        let &(index, rule, period) = self.by_id.get(&row.rule)?;
         let (key, earlier, resets) = self.resets.get(row).copied().unwrap_or((row.key, 0, 0));
-        let mut owner = Owner {
-            place,
+        let mut owner = RowOwner {
+            rule_index: index,
             rule,
             period,
             key,
@@ -110,9 +110,9 @@ impl<'r> Owners<'r> {
             is_current: earlier == resets,
         };
         let family = self.families.get(weir_core::clients::family_name(rule))?;
-        if let Some((place, tier)) = family.tracked(self.limiter, key, time) {
-            if self.limiter.clients().counter_id(place, period) == Some(row.rule) {
-                (owner.place, owner.rule) = (place, tier);
+        if let Some((index, tier)) = family.tracked_tier(self.limiter, key, time) {
+            if self.limiter.clients().counter_id(index, period) == Some(row.rule) {
+                (owner.rule_index, owner.rule) = (index, tier);
             } else {
                 owner.is_current = false;
             }
@@ -145,13 +145,13 @@ fn add_reset(
 }
 
 /// Returns the hits of `row` that were not refunded.
-pub(crate) fn used(counters: &Counters, row: &RowView) -> u64 {
+pub(crate) fn net_hits(counters: &Counters, row: &RowView) -> u64 {
     row.total().saturating_sub(counters.refunded(&row.key))
 }
 
 /// Returns the view of `row` by its counts alone, without its rule and client.
 pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) -> LimitView {
-    let (own, peers) = admitted(row, &counts);
+    let (local, peers) = admitted_hits(row, &counts);
     let replica = |count: RowCount| {
         let view = ReplicaView {
             admitted: count.admitted,
@@ -169,9 +169,9 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
         window_start: rfc3339(row.key.window.start),
         window_end: rfc3339(row.key.window.end),
         limit: row.limit,
-        own,
+        own: local,
         peers,
-        total: own
+        total: local
             .saturating_add(peers)
             .saturating_sub(counters.refunded(&row.key)),
         remaining: None,
@@ -181,12 +181,12 @@ pub(crate) fn row_view(counters: &Counters, row: &RowView, counts: RowCounts) ->
 }
 
 /// Returns the hits that this node and its peers admitted. A bounded row also counts granted and lost tokens.
-pub(crate) fn admitted(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
+pub(crate) fn admitted_hits(row: &RowView, counts: &[RowCount]) -> (u64, u64) {
     if !row.bounded || counts.is_empty() {
         return (row.own, row.peers);
     }
-    let sum = |own| {
-        let counts = counts.iter().filter(|count| count.is_own == own);
+    let sum = |local| {
+        let counts = counts.iter().filter(|count| count.is_own == local);
         counts.map(|count| count.admitted).fold(0, u64::saturating_add)
     };
     (sum(true), sum(false))

@@ -6,50 +6,50 @@ use weir_core::clients::{family_name, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::{KeyHash, Rule, UnixMillis};
 
-use crate::Refused;
+use crate::AdminError;
 
 /// A rule with its tiers.
-pub(crate) struct Family<'r> {
-    pub(crate) place: usize,
+pub(crate) struct RuleFamily<'r> {
+    pub(crate) rule_index: usize,
     pub(crate) rule: &'r Rule,
     /// The tiers and the rule itself, with their places.
     pub(crate) members: Vec<(usize, &'r Rule)>,
 }
 
-impl<'r> Family<'r> {
+impl<'r> RuleFamily<'r> {
     /// Returns all families by name.
     pub(crate) fn all(rules: &'r Rules) -> HashMap<&'r str, Self> {
         let mut families = HashMap::new();
-        for (place, rule) in rules.iter() {
+        for (index, rule) in rules.iter() {
             let members = Vec::new();
             let family = families
                 .entry(family_name(rule))
-                .or_insert(Self { place, rule, members });
-            family.members.push((place, rule));
+                .or_insert(Self { rule_index: index, rule, members });
+            family.members.push((index, rule));
             if rule.overrides.is_none() {
-                (family.place, family.rule) = (place, rule);
+                (family.rule_index, family.rule) = (index, rule);
             }
         }
         families
     }
 
     /// Returns the family of the rule or tier `name`.
-    pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, Refused> {
+    pub(crate) fn find(rules: &'r Rules, name: &str) -> Result<Self, AdminError> {
         let found = rules.iter().find(|(_, rule)| rule.name == name);
         let family = found.and_then(|(_, rule)| Self::all(rules).remove(family_name(rule)));
         family.ok_or_else(|| {
-            Refused::NotFound(format!("rule `{name}` not found; `weir limits` lists all rules"))
+            AdminError::NotFound(format!("rule `{name}` not found; `weir limits` lists all rules"))
         })
     }
 
     /// Returns the member that the last request of `key` before `time` counted under, if that is tracked.
-    pub(crate) fn tracked(
+    pub(crate) fn tracked_tier(
         &self,
         limiter: &Limiter,
         key: KeyHash,
         time: UnixMillis,
     ) -> Option<(usize, &'r Rule)> {
-        let tier = (self.members.len() > 1).then(|| limiter.clients().tier_at(self.place, key, time))??;
+        let tier = (self.members.len() > 1).then(|| limiter.clients().tier_at(self.rule_index, key, time))??;
         self.members
             .iter()
             .copied()

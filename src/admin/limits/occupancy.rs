@@ -5,75 +5,75 @@ use std::collections::BTreeMap;
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{Hits, KeyHash, LimitKind, Period, Rule, UnixMillis, WindowLimit};
 
-use super::peer_state::{Load, Survey};
+use super::peer_state::{ClusterLoad, Survey};
 use crate::views::{LimitView, rfc3339};
 
 /// The usage of one limit other than a window by one key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Usage {
+pub(crate) struct Occupancy {
     /// The place of the rule.
-    pub(crate) place: usize,
+    pub(crate) rule_index: usize,
     pub(crate) key: KeyHash,
     /// `None` for the rule's queue.
     pub(crate) state: Option<WindowState>,
     pub(crate) limit: u64,
     pub(crate) used: u64,
     /// The slots or queued requests on this node.
-    own: u64,
+    local: u64,
 }
 
-impl Usage {
-    /// Returns the usage of `key` under `rule`, which is at `place`. `load` has its requests on all nodes.
+impl Occupancy {
+    /// Returns the usage of `key` under `rule`, which is at `rule_index`. `load` has its requests on all nodes.
     pub(crate) fn read(
         limiter: &Limiter,
-        (place, rule): (usize, &Rule),
+        (index, rule): (usize, &Rule),
         key: KeyHash,
-        load: Load,
+        load: ClusterLoad,
         now: UnixMillis,
     ) -> Vec<Self> {
-        let states = peek(limiter, place, key, rule.hits, now).into_iter();
-        let of_states = states.filter(|state| !state.is_window()).map(|mut state| {
+        let states = peek(limiter, index, key, rule.hits, now).into_iter();
+        let from_states = states.filter(|state| !state.is_window()).map(|mut state| {
             // A node without requests of the key has an older level, and knows of no slots.
-            let elsewhere = match () {
-                () if state.is_bucket() => load.peer_tokens,
-                () if state.is_concurrency() => load.peer_slots.saturating_add(load.own_slots),
+            let reported = match () {
+                () if state.is_bucket() => load.peer_tokens_used,
+                () if state.is_concurrency() => load.peer_slots.saturating_add(load.local_slots),
                 () => 0,
             };
-            state.remaining = state.remaining.min(state.limit.saturating_sub(elsewhere));
+            state.remaining = state.remaining.min(state.limit.saturating_sub(reported));
             let used = state.limit.saturating_sub(state.remaining);
             Self {
-                place,
+                rule_index: index,
                 key,
                 state: Some(state),
                 limit: state.limit,
                 used,
-                own: if state.is_concurrency() {
-                    load.own_slots.min(used)
+                local: if state.is_concurrency() {
+                    load.local_slots.min(used)
                 } else {
                     0
                 },
             }
         });
         let queue = rule.windows.iter().find(|limit| limit.kind() == LimitKind::Queue);
-        let of_queue = queue.map(|queue| Self {
-            place,
+        let from_queue = queue.map(|queue| Self {
+            rule_index: index,
             key,
             state: None,
             limit: queue.limit.hits(),
-            used: load.own_queued.max(load.peer_queued),
-            own: load.own_queued,
+            used: load.local_queued.max(load.peer_queued),
+            local: load.local_queued,
         });
-        of_states.chain(of_queue).collect()
+        from_states.chain(from_queue).collect()
     }
 
     /// Calls `visit` for every bucket, concurrency limit and queue that is in use according to `survey`.
     pub(crate) fn for_each(limiter: &Limiter, survey: &Survey, now: UnixMillis, mut visit: impl FnMut(Self)) {
         let rules = limiter.rules();
-        for (&(place, key), load) in &survey.loads {
-            let Some(rule) = rules.get(place) else {
+        for (&(index, key), load) in &survey.loads {
+            let Some(rule) = rules.get(index) else {
                 continue;
             };
-            let all = Self::read(limiter, (place, rule), key, *load, now);
+            let all = Self::read(limiter, (index, rule), key, *load, now);
             all.into_iter()
                 .filter(|usage| usage.used > 0)
                 .for_each(&mut visit);
@@ -119,9 +119,9 @@ impl Usage {
             window_start: rfc3339(Period::Minute.window_at(now).start),
             window_end: rfc3339(self.state.map_or(now, |state| state.window.end)),
             limit: Some(self.limit),
-            own: self.own,
+            own: self.local,
             // A bucket does not record which node took its tokens.
-            peers: if is_bucket { 0 } else { self.used - self.own },
+            peers: if is_bucket { 0 } else { self.used - self.local },
             total: self.used,
             remaining: Some(self.remaining()),
             rights: None,

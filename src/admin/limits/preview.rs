@@ -5,11 +5,11 @@ use std::sync::Arc;
 use weir_core::WindowLimit;
 use weir_core::clients::{ClientId, OverrideKind, family_id};
 
-use super::counter_rows::{Owners, Sweeps, used};
-use super::occupancy::Usage;
+use super::counter_rows::{RowOwners, TableScanner, net_hits};
+use super::occupancy::Occupancy;
 use super::peer_state::Survey;
 use crate::views::{PreviewView, PreviewWindowView};
-use crate::{Node, Refused};
+use crate::{Node, AdminError};
 
 /// Returns the effect of `windows` on the current clients of `rule`.
 ///
@@ -17,13 +17,13 @@ use crate::{Node, Refused};
 /// There is no such rule any more.
 pub(crate) async fn preview(
     node: &Arc<dyn Node>,
-    sweeps: &Sweeps,
+    scanner: &TableScanner,
     rule: &str,
     windows: Vec<WindowLimit>,
-) -> Result<PreviewView, Refused> {
+) -> Result<PreviewView, AdminError> {
     let rules = node.limiter().rules();
-    let known = rules.iter().find(|(_, known)| known.name == rule);
-    let (rule_place, known) = known.ok_or_else(|| Refused::NotFound(format!("rule `{rule}` not found")))?;
+    let active = rules.iter().find(|(_, active)| active.name == rule);
+    let (rule_index, active) = active.ok_or_else(|| AdminError::NotFound(format!("rule `{rule}` not found")))?;
     let mut changed: Vec<_> = windows
         .iter()
         .map(|window| PreviewWindowView {
@@ -33,45 +33,45 @@ pub(crate) async fn preview(
             would_be_denied: 0,
         })
         .collect();
-    let family = family_id(known);
-    let counted = sweeps.run(node, move |limiter, now| {
-        let mut count = |place: usize, used: u64, limit: Option<u64>, changed_limit: u64| {
-            changed[place].clients += 1;
-            changed[place].denied += u64::from(limit.is_some_and(|limit| used >= limit));
-            changed[place].would_be_denied += u64::from(used >= changed_limit);
+    let family = family_id(active);
+    let counted = scanner.run(node, move |limiter, now| {
+        let mut count = |index: usize, used: u64, limit: Option<u64>, changed_limit: u64| {
+            changed[index].clients += 1;
+            changed[index].denied += u64::from(limit.is_some_and(|limit| used >= limit));
+            changed[index].would_be_denied += u64::from(used >= changed_limit);
         };
         let (counters, rules) = (limiter.counters(), limiter.rules());
-        let owners = Owners::new(limiter, &rules);
+        let owners = RowOwners::new(limiter, &rules);
         counters.for_each_live(|_, row| {
-            let owner = owners.of(&row.key, now).filter(|_| row.key.window.end > now);
-            let Some(owner) = owner.filter(|it| it.is_current && it.place == rule_place) else {
+            let owner = owners.get(&row.key, now).filter(|_| row.key.window.end > now);
+            let Some(owner) = owner.filter(|it| it.is_current && it.rule_index == rule_index) else {
                 return;
             };
             let is_same = |limit: &WindowLimit| limit.is_window() && limit.period == owner.period;
-            let Some(place) = windows.iter().position(is_same) else {
+            let Some(index) = windows.iter().position(is_same) else {
                 return;
             };
             // A client's own limit stays.
-            let own = limiter
+            let overridden = limiter
                 .clients()
                 .get(OverrideKind::Limits, ClientId::new(family, owner.key), now);
-            let own = own.and_then(|it| it.limits.0.into_iter().find(is_same));
+            let overridden = overridden.and_then(|it| it.limits.0.into_iter().find(is_same));
             let limit = limiter
                 .clients()
-                .limit_at(rule_place, owner.period, owner.key, now);
+                .limit_at(rule_index, owner.period, owner.key, now);
             count(
-                place,
-                used(counters, &row),
+                index,
+                net_hits(counters, &row),
                 limit,
-                own.unwrap_or(windows[place]).limit.hits(),
+                overridden.unwrap_or(windows[index]).limit.hits(),
             );
         });
         let mut survey = Survey::default();
         survey.add_local(limiter, now);
-        Usage::for_each(limiter, &survey, now, |usage| {
-            for (place, limit) in windows.iter().enumerate().filter(|_| usage.place == rule_place) {
+        Occupancy::for_each(limiter, &survey, now, |usage| {
+            for (index, limit) in windows.iter().enumerate().filter(|_| usage.rule_index == rule_index) {
                 if let Some(size) = usage.size_under(*limit) {
-                    count(place, usage.used, Some(usage.limit), size);
+                    count(index, usage.used, Some(usage.limit), size);
                 }
             }
         });
@@ -79,7 +79,7 @@ pub(crate) async fn preview(
     });
     Ok(PreviewView {
         rule: rule.to_owned(),
-        windows: known.windows.iter().map(ToString::to_string).collect(),
+        windows: active.windows.iter().map(ToString::to_string).collect(),
         changed: counted.await,
     })
 }

@@ -4,25 +4,25 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
-use weir_core::clients::{Question, family_name};
+use weir_core::clients::{SurveyQuery, family_name};
 use weir_core::decide::Limiter;
 use weir_core::table::{RowRef, RowView};
 use weir_core::{CountBy, KeyHash, RuleId, UnixMillis};
 
-use super::counter_rows::{Owner, Owners, Sweeps, row_view, used};
-use super::family::Family;
-use super::occupancy::{Usage, peek};
-use super::peer_state::{Denials, Load, Survey};
+use super::counter_rows::{RowOwner, RowOwners, TableScanner, row_view, net_hits};
+use super::family::RuleFamily;
+use super::occupancy::{Occupancy, peek};
+use super::peer_state::{Denials, ClusterLoad, Survey};
 use super::usage_report;
 use crate::Node;
 use crate::views::{ClusterRanking, ClusterRow, LimitView, RankedView};
 
 /// A full share, in millionths.
-const FULL: u64 = 1_000_000;
+const FULL_SHARE: u64 = 1_000_000;
 
 /// The order of a ranking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Order {
+pub(crate) enum SortOrder {
     /// By hits.
     Total,
     /// By the used share of the limit, then by denials, then by hits.
@@ -32,12 +32,12 @@ pub(crate) enum Order {
 /// The sort key of an entry; the highest is shown first.
 type Rank = (u64, u64, u64);
 
-impl Order {
+impl SortOrder {
     /// A rule that only other nodes have has no `limit`.
     fn rank(self, used: u64, limit: Option<u64>, denials: impl FnOnce() -> u64) -> Rank {
         let share = |limit: u64| match used >= limit {
-            true => FULL,
-            false => (u128::from(used) * u128::from(FULL) / u128::from(limit)) as u64,
+            true => FULL_SHARE,
+            false => (u128::from(used) * u128::from(FULL_SHARE) / u128::from(limit)) as u64,
         };
         match self {
             Self::Total => (0, 0, used),
@@ -47,7 +47,7 @@ impl Order {
 }
 
 /// An entry of the ranking, still without its name and its counts by node.
-struct Entry {
+struct RankedEntry {
     rank: Rank,
     /// The place of its rule, and its client.
     client: Option<(usize, KeyHash)>,
@@ -60,26 +60,26 @@ struct Entry {
 /// Returns the `shown` most used windows, buckets, concurrency limits and queues. Bans rank as full.
 pub(crate) async fn most_used(
     node: &Arc<dyn Node>,
-    sweeps: &Sweeps,
-    shown: usize,
-    order: Order,
+    scanner: &TableScanner,
+    max_rows: usize,
+    order: SortOrder,
 ) -> ClusterRanking {
-    let question = Question {
-        entries: u16::try_from(2 * shown).unwrap_or(u16::MAX),
-        ..Question::default()
+    let question = SurveyQuery {
+        top_count: u16::try_from(2 * max_rows).unwrap_or(u16::MAX),
+        ..SurveyQuery::default()
     };
-    let mut survey = Survey::of_peers(&**node, question).await;
-    let swept = sweeps.run(node, move |limiter, now| {
+    let mut survey = Survey::from_peers(&**node, question).await;
+    let scanned = scanner.run(node, move |limiter, now| {
         survey.add_local(limiter, now);
-        let (live_rows, mut entries) = top_rows(limiter, &survey, now, (shown, order));
-        let (live_usages, usages) = top_usages(limiter, &survey, now, (shown, order));
+        let (live_rows, mut entries) = top_rows(limiter, &survey, now, (max_rows, order));
+        let (live_usages, usages) = top_usages(limiter, &survey, now, (max_rows, order));
         entries.extend(usages);
         entries.sort_by_key(|entry| Reverse(entry.rank));
-        entries.truncate(shown);
+        entries.truncate(max_rows);
         (survey, live_rows + live_usages, entries)
     });
-    let (mut survey, live_keys, entries) = swept.await;
-    let answered = survey.answered.clone();
+    let (mut survey, live_keys, entries) = scanned.await;
+    let answered = survey.responders.clone();
     survey
         .find_names(node, entries.iter().filter_map(|entry| entry.client).collect())
         .await;
@@ -99,9 +99,9 @@ pub(crate) async fn most_used(
             let ranked = RankedView {
                 counted: view,
                 shadow: entry.shadow,
-                denied_here: entry.denials.here,
+                denied_here: entry.denials.local,
             };
-            let denied = entry.denials.all;
+            let denied = entry.denials.total;
             limits.push(ClusterRow { ranked, denied });
         }
     }
@@ -141,32 +141,32 @@ fn top_rows(
     limiter: &Limiter,
     survey: &Survey,
     now: UnixMillis,
-    (shown, order): (usize, Order),
-) -> (u64, Vec<Entry>) {
+    (max_rows, order): (usize, SortOrder),
+) -> (u64, Vec<RankedEntry>) {
     let (rules, counters) = (limiter.rules(), limiter.counters());
-    let owners = Owners::new(limiter, &rules);
-    let limit_of = |owner: &Owner<'_>, row: &RowView| {
+    let owners = RowOwners::new(limiter, &rules);
+    let limit_of = |owner: &RowOwner<'_>, row: &RowView| {
         // A rate limit service request can state the limit of its row.
         let stated = row.limit.filter(|_| owner.rule.count_by == CountBy::Descriptor);
         stated.or_else(|| {
             limiter
                 .clients()
-                .limit_at(owner.place, owner.period, owner.key, now)
+                .limit_at(owner.rule_index, owner.period, owner.key, now)
         })
     };
-    let denials_of = |owner: Option<Owner<'_>>, row: &RowView| {
+    let denials_of = |owner: Option<RowOwner<'_>>, row: &RowView| {
         owner.map_or_else(Denials::default, |it| {
-            survey.denials(it.place, it.key, row.key.window)
+            survey.denials(it.rule_index, it.key, row.key.window)
         })
     };
     // The least used is on top of the heap. Ties go to the earlier slot.
-    let (mut live, mut top) = (0, BinaryHeap::with_capacity(shown + 1));
+    let (mut live, mut top) = (0, BinaryHeap::with_capacity(max_rows + 1));
     counters.for_each_live(|row, view| {
         if view.key.window.end <= now || view.key.rule.is_companion() || view.key.rule == RuleId::RESETS {
             return;
         }
         live += 1;
-        let owner = owners.of(&view.key, now);
+        let owner = owners.get(&view.key, now);
         if owner.is_some_and(|owner| !owner.is_current) {
             return;
         }
@@ -176,11 +176,11 @@ fn top_rows(
             0
         };
         let limit = owner.and_then(|owner| limit_of(&owner, &view));
-        let rank = order.rank(used(counters, &view) + carried, limit, || {
-            denials_of(owner, &view).all
+        let rank = order.rank(net_hits(counters, &view) + carried, limit, || {
+            denials_of(owner, &view).total
         });
         top.push((Reverse(rank), row));
-        if top.len() > shown {
+        if top.len() > max_rows {
             top.pop();
         }
     });
@@ -190,11 +190,11 @@ fn top_rows(
         .filter_map(|(Reverse(rank), row)| {
             // The row may have been evicted since.
             let counted = counters.view(row)?;
-            let owner = owners.of(&counted.key, now);
+            let owner = owners.get(&counted.key, now);
             let mut view = row_view(counters, &counted, Vec::new());
             if let Some(owner) = owner {
-                let (place, rule, period, key) = (owner.place, owner.rule, owner.period, owner.key);
-                let states = peek(limiter, place, key, rule.hits, now);
+                let (index, rule, period, key) = (owner.rule_index, owner.rule, owner.period, owner.key);
+                let states = peek(limiter, index, key, rule.hits, now);
                 let state = states
                     .iter()
                     .find(|state| state.is_window() && state.period == period)?;
@@ -203,9 +203,9 @@ fn top_rows(
                     (key.to_string(), Some(period.to_string()), owner.resets);
                 (view.limit, view.remaining) = (Some(state.limit), Some(state.remaining));
             }
-            Some(Entry {
+            Some(RankedEntry {
                 rank,
-                client: owner.map(|owner| (owner.place, owner.key)),
+                client: owner.map(|owner| (owner.rule_index, owner.key)),
                 row: Some((row, counted)),
                 view,
                 shadow: owner.is_some_and(|owner| owner.rule.options.shadow),
@@ -220,47 +220,47 @@ fn top_usages(
     limiter: &Limiter,
     survey: &Survey,
     now: UnixMillis,
-    (shown, order): (usize, Order),
-) -> (u64, Vec<Entry>) {
+    (max_rows, order): (usize, SortOrder),
+) -> (u64, Vec<RankedEntry>) {
     let rules = limiter.rules();
-    let families = Family::all(&rules);
-    let denials_of = |usage: &Usage| {
+    let families = RuleFamily::all(&rules);
+    let denials_of = |usage: &Occupancy| {
         let Some(state) = usage.state else {
             return Denials::default();
         };
         let family = rules
-            .get(usage.place)
+            .get(usage.rule_index)
             .and_then(|rule| families.get(family_name(rule)));
         let members = family.iter().flat_map(|family| &family.members);
-        let places = members.filter(|(place, _)| state.is_ban() || *place == usage.place);
-        let all = places.map(|(place, _)| survey.denials(*place, usage.key, state.window));
-        all.max_by_key(|denials| denials.all).unwrap_or_default()
+        let indices = members.filter(|(index, _)| state.is_ban() || *index == usage.rule_index);
+        let all = indices.map(|(index, _)| survey.denials(*index, usage.key, state.window));
+        all.max_by_key(|denials| denials.total).unwrap_or_default()
     };
     let (mut live, mut top) = (0, BTreeMap::new());
-    let mut add = |usage: Usage| {
-        let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage).all);
+    let mut add = |usage: Occupancy| {
+        let rank = order.rank(usage.used, Some(usage.limit), || denials_of(&usage).total);
         let window = usage.state.map(|it| it.window);
-        top.insert((Reverse(rank), usage.place, usage.key, window), usage);
-        if top.len() > shown {
+        top.insert((Reverse(rank), usage.rule_index, usage.key, window), usage);
+        if top.len() > max_rows {
             top.pop_last();
         }
     };
-    Usage::for_each(limiter, survey, now, |usage| {
+    Occupancy::for_each(limiter, survey, now, |usage| {
         live += 1;
         add(usage);
     });
-    for ban in limiter.bans(now).into_iter().filter(|_| order == Order::Share) {
+    for ban in limiter.bans(now).into_iter().filter(|_| order == SortOrder::Share) {
         let Some(rule) = rules.get(ban.rule) else { continue };
-        let usages = Usage::read(limiter, (ban.rule, rule), ban.key, Load::default(), now).into_iter();
+        let usages = Occupancy::read(limiter, (ban.rule, rule), ban.key, ClusterLoad::default(), now).into_iter();
         usages
             .filter(|usage| usage.state.is_some_and(|it| it.is_ban()))
             .for_each(&mut add);
     }
     let entries = top.into_iter().filter_map(|((Reverse(rank), ..), usage)| {
-        let rule = rules.get(usage.place)?;
-        Some(Entry {
+        let rule = rules.get(usage.rule_index)?;
+        Some(RankedEntry {
             rank,
-            client: Some((usage.place, usage.key)),
+            client: Some((usage.rule_index, usage.key)),
             row: None,
             view: usage.view(rule, now),
             shadow: rule.options.shadow,

@@ -11,13 +11,13 @@ use std::time::Duration;
 use weir_core::decide::{Limiter, Rules};
 use weir_core::{CountBy, KeyHash, Period, Rule, UnixMillis, Window};
 
-use super::counter_rows::Sweeps;
-use super::family::Family;
+use super::counter_rows::TableScanner;
+use super::family::RuleFamily;
 use super::peer_state::Survey;
-use super::usage_rows::{self, Entry};
-use crate::node::{Completeness, admin_of};
+use super::usage_rows::{self, UsageEntry};
+use crate::node::{Completeness, require_client_admin};
 use crate::views::{UsagePage, UsageRow, rfc3339};
-use crate::{Node, Refused};
+use crate::{Node, AdminError};
 
 /// The default and the largest number of rows in a page. A page never splits the rows of a client.
 const PAGE_DEFAULT: usize = 1_000;
@@ -26,11 +26,11 @@ const PAGE_MAX: usize = 10_000;
 const SCANS_MAX: usize = 2;
 const SCAN_LIFETIME: Duration = Duration::from_secs(300);
 /// The counts of a window arrive within this time after its end.
-const SETTLING: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The rows that a report covers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Scope {
+struct ReportScope {
     rule: String,
     is_previous: bool,
     period: Option<Period>,
@@ -40,8 +40,8 @@ struct Scope {
     at: UnixMillis,
 }
 
-impl Scope {
-    fn has(&self, period: Period) -> bool {
+impl ReportScope {
+    fn includes(&self, period: Period) -> bool {
         self.period.is_none_or(|wanted| wanted == period)
     }
 
@@ -55,15 +55,15 @@ impl Scope {
 }
 
 /// The parameters of `GET /v1/usage`.
-struct Query {
-    scope: Scope,
+struct UsageQuery {
+    scope: ReportScope,
     after: Option<KeyHash>,
     rows: usize,
 }
 
-impl Query {
+impl UsageQuery {
     fn parse(query: &str, now: UnixMillis) -> Result<Self, String> {
-        let scope = Scope {
+        let scope = ReportScope {
             rule: String::new(),
             is_previous: false,
             period: None,
@@ -113,44 +113,44 @@ impl Query {
 
 /// The usage of all clients, sorted by key.
 struct Scan {
-    scope: Scope,
+    scope: ReportScope,
     rules: Rules,
-    entries: Vec<Entry>,
+    entries: Vec<UsageEntry>,
     completeness: Completeness,
 }
 
 /// The reports that are being read.
 #[derive(Default)]
-pub(crate) struct Reports(Arc<Mutex<Vec<Arc<Scan>>>>);
+pub(crate) struct ReportCache(Arc<Mutex<Vec<Arc<Scan>>>>);
 
-impl Reports {
+impl ReportCache {
     /// Returns the page that `query` asks for.
     pub(crate) async fn page(
         &self,
         node: &Arc<dyn Node>,
-        sweeps: &Sweeps,
+        scanner: &TableScanner,
         query: &str,
-    ) -> Result<UsagePage, Refused> {
-        let Query { scope, after, rows } = Query::parse(query, node.now()).map_err(Refused::Invalid)?;
-        let kept = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
-        let scan = match kept.filter(|_| after.is_some()) {
+    ) -> Result<UsagePage, AdminError> {
+        let UsageQuery { scope, after, rows } = UsageQuery::parse(query, node.now()).map_err(AdminError::Invalid)?;
+        let cached = lock(&self.0).iter().find(|scan| scan.scope == scope).cloned();
+        let scan = match cached.filter(|_| after.is_some()) {
             Some(scan) => scan,
-            None => self.keep(scan(node, sweeps, scope).await?),
+            None => self.insert(scan(node, scanner, scope).await?),
         };
         let rest = &scan.entries[scan.entries.partition_point(|entry| Some(entry.key) <= after)..];
         let last = rest.get(rows - 1).or(rest.last()).map(|entry| entry.key);
         let (entries, later) = rest.split_at(rest.partition_point(|entry| Some(entry.key) <= last));
         if later.is_empty() {
-            lock(&self.0).retain(|kept| !Arc::ptr_eq(kept, &scan));
+            lock(&self.0).retain(|cached| !Arc::ptr_eq(cached, &scan));
         }
-        let Completeness { gaps, notes } = &scan.completeness;
+        let Completeness { gaps, warnings: notes } = &scan.completeness;
         let warnings: BTreeSet<_> = gaps.iter().map(|(_, gap)| gap).chain(notes).cloned().collect();
         let complete = gaps.is_empty();
         let next = last
             .filter(|_| !later.is_empty())
             .map(|key| format!("{}.{key}", scan.scope.at.0));
         let entries = entries.to_vec();
-        let usage = rows_of(node, scan, entries).await;
+        let usage = format_rows(node, scan, entries).await;
         Ok(UsagePage {
             usage,
             next,
@@ -160,17 +160,17 @@ impl Reports {
     }
 
     /// Keeps `scan` until its last page is read, or its lifetime ends.
-    fn keep(&self, scan: Scan) -> Arc<Scan> {
-        let (scan, mut kept) = (Arc::new(scan), lock(&self.0));
-        if kept.len() >= SCANS_MAX {
-            kept.remove(0);
+    fn insert(&self, scan: Scan) -> Arc<Scan> {
+        let (scan, mut cached) = (Arc::new(scan), lock(&self.0));
+        if cached.len() >= SCANS_MAX {
+            cached.remove(0);
         }
-        kept.push(Arc::clone(&scan));
+        cached.push(Arc::clone(&scan));
         let (all, this) = (Arc::downgrade(&self.0), Arc::downgrade(&scan));
         tokio::spawn(async move {
             tokio::time::sleep(SCAN_LIFETIME).await;
             if let Some(all) = all.upgrade() {
-                lock(&all).retain(|kept| Arc::as_ptr(kept) != this.as_ptr());
+                lock(&all).retain(|cached| Arc::as_ptr(cached) != this.as_ptr());
             }
         });
         scan
@@ -184,10 +184,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Returns the rules that keep usage reports, each with its periods, longest first.
 pub(crate) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     let rules = limiter.rules();
-    let mut families = Family::all(&rules);
-    families.retain(|_, family| limiter.clients().traits(family.rule).reports);
-    let entry = |family: &Family<'_>| {
-        let mut periods = Vec::from_iter(periods_of(limiter, family));
+    let mut families = RuleFamily::all(&rules);
+    families.retain(|_, family| limiter.clients().traits(family.rule).reports_usage);
+    let entry = |family: &RuleFamily<'_>| {
+        let mut periods = Vec::from_iter(metered_periods(limiter, family));
         periods.sort_by_key(|period| Reverse(period.nominal()));
         let texts = periods.iter().map(Period::to_string).collect();
         (family.rule.name.clone(), texts)
@@ -195,56 +195,56 @@ pub(crate) fn available(limiter: &Limiter) -> BTreeMap<String, Vec<String>> {
     families.values().map(entry).collect()
 }
 
-fn periods_of(limiter: &Limiter, family: &Family<'_>) -> BTreeSet<Period> {
-    let periods = |(place, _): &(usize, &Rule)| limiter.clients().metered_periods(*place);
+fn metered_periods(limiter: &Limiter, family: &RuleFamily<'_>) -> BTreeSet<Period> {
+    let periods = |(index, _): &(usize, &Rule)| limiter.clients().metered_periods(*index);
     family.members.iter().flat_map(periods).collect()
 }
 
 /// Returns the periods in `scope` that the rule reports now.
-fn check(
+fn validate_scope(
     limiter: &Limiter,
     rules: &Rules,
-    scope: &Scope,
+    scope: &ReportScope,
     now: UnixMillis,
-) -> Result<BTreeSet<Period>, Refused> {
-    let family = Family::find(rules, &scope.rule)?;
+) -> Result<BTreeSet<Period>, AdminError> {
+    let family = RuleFamily::find(rules, &scope.rule)?;
     let name = &family.rule.name;
     if *name != scope.rule {
-        return Err(Refused::Invalid(format!(
+        return Err(AdminError::Invalid(format!(
             "a report covers all tiers: use the rule `{name}`"
         )));
     }
-    if !limiter.clients().traits(family.rule).reports {
-        return Err(Refused::Conflict(format!(
+    if !limiter.clients().traits(family.rule).reports_usage {
+        return Err(AdminError::Conflict(format!(
             "rule `{name}` keeps no usage reports: set `report: true` on it"
         )));
     }
-    let mut periods = periods_of(limiter, &family);
-    periods.retain(|period| scope.has(*period));
+    let mut periods = metered_periods(limiter, &family);
+    periods.retain(|period| scope.includes(*period));
     match periods
         .iter()
         .find(|period| period.window_at(scope.window(**period).end).end <= now)
     {
-        Some(period) => Err(Refused::Conflict(format!(
+        Some(period) => Err(AdminError::Conflict(format!(
             "the `{period}` window of this report has expired: start again, or select another `period`"
         ))),
         None => Ok(periods),
     }
 }
 
-async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Scan, Refused> {
+async fn scan(node: &Arc<dyn Node>, scanner: &TableScanner, scope: ReportScope) -> Result<Scan, AdminError> {
     let rules = node.limiter().rules();
-    let mut periods = check(node.limiter(), &rules, &scope, node.now())?;
-    let rule = Family::find(&rules, &scope.rule)?.rule;
+    let mut periods = validate_scope(node.limiter(), &rules, &scope, node.now())?;
+    let rule = RuleFamily::find(&rules, &scope.rule)?.rule;
     let mut configured = node.limiter().clients().reported_periods(rule);
-    configured.retain(|period| scope.has(*period));
+    configured.retain(|period| scope.includes(*period));
     let mut completeness = completeness(&**node, rule, &scope, &configured).await?;
-    let only = only_client(&**node, rule, &scope)?;
-    let (rule, asked) = ((rules.clone(), scope.rule.clone()), scope.clone());
-    let window = move |period| asked.has(period).then(|| asked.window(period));
-    let entries = usage_rows::read(node, sweeps, rule, scope.at, window, only).await;
+    let only = client_filter(&**node, rule, &scope)?;
+    let (rule, task_scope) = ((rules.clone(), scope.rule.clone()), scope.clone());
+    let window = move |period| task_scope.includes(period).then(|| task_scope.window(period));
+    let entries = usage_rows::read(node, scanner, rule, scope.at, window, only).await;
     if periods.is_empty() && entries.is_empty() {
-        return Err(Refused::Invalid(format!(
+        return Err(AdminError::Invalid(format!(
             "rule `{}` has no window of this period",
             scope.rule
         )));
@@ -269,18 +269,18 @@ async fn scan(node: &Arc<dyn Node>, sweeps: &Sweeps, scope: Scope) -> Result<Sca
 async fn completeness(
     node: &dyn Node,
     rule: &Rule,
-    scope: &Scope,
+    scope: &ReportScope,
     periods: &[Period],
-) -> Result<Completeness, Refused> {
-    let admin = admin_of(node)?;
+) -> Result<Completeness, AdminError> {
+    let admin = require_client_admin(node)?;
     let windows: Vec<_> = periods
         .iter()
         .map(|period| (*period, scope.window(*period)))
         .collect();
     let mut found = admin.completeness(rule, &windows).await;
-    found.notes.extend(admin.gaps());
+    found.warnings.extend(admin.name_warnings());
     for (period, window) in windows {
-        if scope.is_previous && window.end.plus(SETTLING) > scope.at {
+        if scope.is_previous && window.end.plus(SETTLE_TIME) > scope.at {
             let gap = "the window has only just ended, so counts may still be in transit";
             found.gaps.push((period, gap.to_owned()));
         }
@@ -289,17 +289,17 @@ async fn completeness(
 }
 
 /// Returns the filter for the `client` of `scope`.
-fn only_client(
+fn client_filter(
     node: &dyn Node,
     rule: &Rule,
-    scope: &Scope,
-) -> Result<impl Fn(&Limiter, KeyHash) -> bool + use<>, Refused> {
-    let admin = admin_of(node)?;
+    scope: &ReportScope,
+) -> Result<impl Fn(&Limiter, KeyHash) -> bool + use<>, AdminError> {
+    let admin = require_client_admin(node)?;
     let only = scope.client.clone().map(|name| {
-        let shown = name.trim_end_matches(')').rsplit_once("key:");
-        let shown = shown.and_then(|(_, key)| u128::from_str_radix(key, 16).ok());
-        let mut keys = admin.keys_under(rule, &name);
-        keys.extend(shown.map(KeyHash));
+        let shown_key = name.trim_end_matches(')').rsplit_once("key:");
+        let shown_key = shown_key.and_then(|(_, key)| u128::from_str_radix(key, 16).ok());
+        let mut keys = admin.candidate_keys(rule, &name);
+        keys.extend(shown_key.map(KeyHash));
         (name, keys)
     });
     Ok(move |limiter: &Limiter, key| {
@@ -321,7 +321,7 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
     let is_exact = !node.limiter().clients().may_be_inexact(name)
         || node
             .client_admin()
-            .is_some_and(|admin| admin.keys_under(rule, name).contains(&key));
+            .is_some_and(|admin| admin.candidate_keys(rule, name).contains(&key));
     let name = match rule.count_by {
         CountBy::Consumer => name.strip_prefix("consumer ").unwrap_or(name),
         _ => name,
@@ -333,19 +333,19 @@ fn client_column(node: &dyn Node, rule: &Rule, key: KeyHash, name: Option<&str>)
     }
 }
 
-async fn rows_of(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<Entry>) -> Vec<UsageRow> {
+async fn format_rows(node: &Arc<dyn Node>, scan: Arc<Scan>, entries: Vec<UsageEntry>) -> Vec<UsageRow> {
     let (clients, mut survey) = (node.limiter().clients(), Survey::default());
-    let Ok(Family { place, rule, .. }) = Family::find(&scan.rules, &scan.scope.rule) else {
+    let Ok(RuleFamily { rule_index: index, rule, .. }) = RuleFamily::find(&scan.rules, &scan.scope.rule) else {
         return Vec::new();
     };
     let has_names = !clients.counts_credentials(rule);
-    let keys = entries.iter().filter(|_| has_names).map(|it| (place, it.key));
+    let keys = entries.iter().filter(|_| has_names).map(|it| (index, it.key));
     survey.find_names(node, keys.collect()).await;
     let node = Arc::clone(node);
     let rows = tokio::task::spawn_blocking(move || {
         let (clients, gaps) = (node.limiter().clients(), &scan.completeness.gaps);
-        let row = |entry: &Entry| {
-            let (rule, window) = (scan.rules.get(place)?, scan.scope.window(entry.period));
+        let row = |entry: &UsageEntry| {
+            let (rule, window) = (scan.rules.get(index)?, scan.scope.window(entry.period));
             let name = clients
                 .shared_name(entry.key)
                 .or_else(|| survey.name(node.limiter(), entry.key));

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::clients::{Terms, family_id, tier_id};
+use weir_core::clients::{MeterInfo, family_id, tier_id};
 use weir_core::decide::{Limiter, Rules};
 use weir_core::readings::RowCounts;
 use weir_core::table::RowRef;
-use weir_core::{Companion, KeyHash, Period, RowKey, RuleId, UnixMillis, Window};
+use weir_core::{CompanionKind, KeyHash, Period, RowKey, RuleId, UnixMillis, Window};
 
-use super::counter_rows::{Owners, Sweeps};
-use super::family::Family;
+use super::counter_rows::{RowOwners, TableScanner};
+use super::family::RuleFamily;
 use crate::Node;
 
 /// The most rows whose counts by replica one call returns.
@@ -22,7 +22,7 @@ const ROWS_MAX: usize = 1_000;
 
 /// The usage of one client under one tier in one window.
 #[derive(Clone)]
-pub(crate) struct Entry {
+pub(crate) struct UsageEntry {
     pub(crate) key: KeyHash,
     /// The name of the tier or of the rule.
     pub(crate) tier: Arc<str>,
@@ -32,7 +32,7 @@ pub(crate) struct Entry {
 }
 
 /// A meter row, or a row of the limit that it belongs to. A client that was reset has several of the latter.
-struct Part {
+struct SourceRow {
     /// The meter row.
     meter: RowKey,
     period: Period,
@@ -42,21 +42,21 @@ struct Part {
     /// The hits in `row`, and later those of them that the report has.
     hits: u64,
     /// The place of the client's tier according to the configuration.
-    place: Option<usize>,
+    tier_index: Option<usize>,
 }
 
 /// Returns the usage under `rule`, sorted by key. `window` selects the window of a period, and those that contain `at` are unfinished.
 pub(crate) async fn read(
     node: &Arc<dyn Node>,
-    sweeps: &Sweeps,
+    scanner: &TableScanner,
     (rules, rule): (Rules, String),
     at: UnixMillis,
     window: impl Fn(Period) -> Option<Window> + Send + 'static,
     is_wanted: impl Fn(&Limiter, KeyHash) -> bool + Send + 'static,
-) -> Vec<Entry> {
-    let scanned = sweeps.run(node, move |limiter, _| {
+) -> Vec<UsageEntry> {
+    let scanned = scanner.run(node, move |limiter, _| {
         let mut parts =
-            Family::find(&rules, &rule).map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
+            RuleFamily::find(&rules, &rule).map_or_else(|_| Vec::new(), |it| parts(limiter, &rules, &it, window));
         parts.retain(|part| is_wanted(limiter, part.meter.key));
         parts.sort_unstable_by_key(|part| (part.meter.key, part.period, part.meter.rule, !part.is_meter));
         (parts, rules, rule)
@@ -76,16 +76,16 @@ pub(crate) async fn read(
         for group in
             some.chunk_by_mut(|one, next| (one.meter.key, one.period) == (next.meter.key, next.period))
         {
-            count_once(group, &mut counts);
+            deduplicate_hits(group, &mut counts);
         }
         rest = later;
     }
-    let described = sweeps.run(node, move |limiter, _| {
+    let described = scanner.run(node, move |limiter, _| {
         let groups = parts.chunk_by(|one, next| one.meter == next.meter);
         let groups = groups
             .map(|parts| (parts, parts.iter().map(|it| it.hits).sum()))
             .filter(|(_, used)| *used > 0);
-        Family::find(&rules, &rule)
+        RuleFamily::find(&rules, &rule)
             .map_or_else(|_| Vec::new(), |family| entries(limiter, &family, groups, at))
     });
     described.await
@@ -94,27 +94,27 @@ pub(crate) async fn read(
 fn parts(
     limiter: &Limiter,
     rules: &Rules,
-    family: &Family<'_>,
+    family: &RuleFamily<'_>,
     window: impl Fn(Period) -> Option<Window>,
-) -> Vec<Part> {
+) -> Vec<SourceRow> {
     let (clients, id) = (limiter.clients(), family_id(family.rule));
-    let configured = family.members.iter().flat_map(|&(place, rule)| {
-        let periods = clients.metered_periods(place).into_iter();
-        periods.map(move |period| (place, rule, period))
+    let configured = family.members.iter().flat_map(|&(index, rule)| {
+        let periods = clients.metered_periods(index).into_iter();
+        periods.map(move |period| (index, rule, period))
     });
     let configured: Vec<_> = configured.collect();
-    let meter_of = |row: RuleId| row.companion(Companion::Metered);
+    let meter_of = |row: RuleId| row.companion(CompanionKind::Metered);
     let with_window = |period| Some((period, window(period)?));
     let meters = configured.iter();
     let meters =
-        meters.map(|&(place, rule, period)| (meter_of(rule.id(period)), (Some(place), with_window(period))));
+        meters.map(|&(index, rule, period)| (meter_of(rule.id(period)), (Some(index), with_window(period))));
     let mut meters: HashMap<_, _> = meters.collect();
-    let owners = Owners::of_windows(limiter, rules, configured.into_iter());
+    let owners = RowOwners::for_windows(limiter, rules, configured.into_iter());
     let mut parts = Vec::new();
     limiter.counters().for_each_live(|row, view| {
         let found = view.key;
-        let is_meter = found.rule.companion_kind() == Some(Companion::Metered);
-        let owner = owners.of(&found, last_moment(found.window));
+        let is_meter = found.rule.companion_kind() == Some(CompanionKind::Metered);
+        let owner = owners.get(&found, last_millisecond(found.window));
         if !is_meter && owner.is_none() {
             return;
         }
@@ -128,17 +128,17 @@ fn parts(
             let label = clients.label(id, meter.rule);
             (None, label.and_then(|it| with_window(it.parse().ok()?)))
         };
-        if let (place, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
+        if let (index, Some((period, wanted))) = *meters.entry(meter.rule).or_insert_with(recorded)
             && wanted == found.window
         {
-            parts.push(Part {
+            parts.push(SourceRow {
                 meter,
                 period,
                 row,
                 is_meter,
                 is_bounded: view.bounded,
                 hits: view.total(),
-                place: owner.map(|owner| owner.place).or(place),
+                tier_index: owner.map(|owner| owner.rule_index).or(index),
             });
         }
     });
@@ -146,7 +146,7 @@ fn parts(
 }
 
 /// Reduces the hits of the `parts` of one client and period, so that none is in two of them. Takes their counts from `counts`.
-fn count_once(parts: &mut [Part], counts: &mut impl Iterator<Item = RowCounts>) {
+fn deduplicate_hits(parts: &mut [SourceRow], counts: &mut impl Iterator<Item = RowCounts>) {
     let mut by_replica = BTreeMap::<_, [Vec<(usize, u64)>; 2]>::new();
     for (at, (part, counts)) in parts.iter_mut().zip(counts).enumerate() {
         // The count at which a row was evicted has no replica. The total of a bounded row includes unspent tokens instead.
@@ -175,32 +175,32 @@ fn count_once(parts: &mut [Part], counts: &mut impl Iterator<Item = RowCounts>) 
 /// Adds the tier and the limit to the hits of each of `groups`. A finished window has the recorded ones.
 fn entries<'p>(
     limiter: &Limiter,
-    family: &Family<'_>,
-    groups: impl Iterator<Item = (&'p [Part], u64)>,
+    family: &RuleFamily<'_>,
+    groups: impl Iterator<Item = (&'p [SourceRow], u64)>,
     at: UnixMillis,
-) -> Vec<Entry> {
+) -> Vec<UsageEntry> {
     let (clients, id) = (limiter.clients(), family_id(family.rule));
     let members = family.members.iter();
-    let tiers = members.map(|(place, rule)| (tier_id(rule), (Some(*place), Arc::<str>::from(&*rule.name))));
+    let tiers = members.map(|(index, rule)| (tier_id(rule), (Some(*index), Arc::<str>::from(&*rule.name))));
     let mut tiers: HashMap<_, _> = tiers.collect();
-    let ids: HashMap<_, _> = tiers.iter().map(|(id, (place, _))| (*place, *id)).collect();
-    let entry = |(parts, used): (&[Part], u64)| {
-        let (part, place) = (parts.first()?, parts.last()?.place);
+    let ids: HashMap<_, _> = tiers.iter().map(|(id, (index, _))| (*index, *id)).collect();
+    let entry = |(parts, used): (&[SourceRow], u64)| {
+        let (part, index) = (parts.first()?, parts.last()?.tier_index);
         let (RowKey { key, window, .. }, period) = (part.meter, part.period);
-        let terms = clients.terms(id, &part.meter).filter(|_| part.is_meter);
-        let tier = terms.map(|it| it.tier).or_else(|| ids.get(&place).copied());
+        let terms = clients.meter_info(id, &part.meter).filter(|_| part.is_meter);
+        let tier = terms.map(|it| it.tier).or_else(|| ids.get(&index).copied());
         let tier = tier.unwrap_or(part.meter.rule);
         let removed = || {
             let name = clients.label(id, tier);
             let name = name.unwrap_or_else(|| format!("{}/{tier}", family.rule.name));
             (None, name.into())
         };
-        let (place, tier) = tiers.entry(tier).or_insert_with(removed).clone();
-        let limit = match (terms, place) {
-            (Some(Terms { limit, .. }), _) if window.end <= at || place.is_none() => Some(limit),
-            _ => place.and_then(|place| clients.limit_at(place, period, key, last_moment(window).min(at))),
+        let (index, tier) = tiers.entry(tier).or_insert_with(removed).clone();
+        let limit = match (terms, index) {
+            (Some(MeterInfo { limit, .. }), _) if window.end <= at || index.is_none() => Some(limit),
+            _ => index.and_then(|index| clients.limit_at(index, period, key, last_millisecond(window).min(at))),
         };
-        Some(Entry {
+        Some(UsageEntry {
             key,
             tier,
             period,
@@ -211,17 +211,17 @@ fn entries<'p>(
     let mut entries: Vec<_> = groups.filter_map(entry).collect();
     entries.sort_by(|a, b| (a.key, &a.tier, a.period).cmp(&(b.key, &b.tier, b.period)));
     // A tier has two meters if it has shared the counters of its rule for a part of the window.
-    entries.dedup_by(|next, kept| {
-        let is_same = (next.key, &next.tier, next.period) == (kept.key, &kept.tier, kept.period);
+    entries.dedup_by(|next, previous| {
+        let is_same = (next.key, &next.tier, next.period) == (previous.key, &previous.tier, previous.period);
         if is_same {
-            (kept.used, kept.limit) = (kept.used + next.used, kept.limit.max(next.limit));
+            (previous.used, previous.limit) = (previous.used + next.used, previous.limit.max(next.limit));
         }
         is_same
     });
     entries
 }
 
-fn last_moment(window: Window) -> UnixMillis {
+fn last_millisecond(window: Window) -> UnixMillis {
     window.end.minus(Duration::from_millis(1))
 }
 
@@ -229,13 +229,13 @@ fn last_moment(window: Window) -> UnixMillis {
 mod tests {
     use weir_core::readings::RowCount;
     use weir_core::replica::{Generation, ReplicaId};
-    use weir_core::{Significance, SyncMode};
+    use weir_core::{SendThresholds, SyncMode};
 
     use super::*;
 
     #[test]
     fn the_hits_of_a_replica_without_meters_count_once_beside_those_above_a_limit() {
-        let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, Significance::default(), 64);
+        let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, SendThresholds::default(), 64);
         let (period, now) = (Period::Month, UnixMillis(1_700_000_000_000));
         let meter = RowKey {
             rule: RuleId(1),
@@ -243,14 +243,14 @@ mod tests {
             key: KeyHash(1),
         };
         let row = limiter.counters().find_or_insert(&meter, now).unwrap();
-        let mut parts = [true, false, false].map(|is_meter| Part {
+        let mut parts = [true, false, false].map(|is_meter| SourceRow {
             meter,
             period,
             row,
             is_meter,
             is_bounded: false,
             hits: 0,
-            place: None,
+            tier_index: None,
         });
         let count = |&(generation, admitted): &(u64, u64)| RowCount {
             replica: ReplicaId {
@@ -264,7 +264,7 @@ mod tests {
         // The first generation has no meter. The second serves 100 hits, of which the limit counts 4 before a reset and 5 after it.
         let rows: [&[_]; 3] = [&[(2, 100)], &[(1, 6), (2, 4)], &[(1, 1), (2, 5)]];
         let mut counts = rows.into_iter().map(|row| row.iter().map(count).collect());
-        count_once(&mut parts, &mut counts);
+        deduplicate_hits(&mut parts, &mut counts);
         assert_eq!(parts.map(|part| part.hits), [100, 6, 1]);
     }
 }

@@ -45,7 +45,7 @@ pub(super) const GOSSIP: &[Metric<Metrics>] = &[
         "Clock offset of a peer relative to this node; positive if the peer is ahead",
         |it, to| {
             for (peer, offset) in &it.peer_clock_offsets_ms {
-                to.of([peer.as_str()], seconds(*offset));
+                to.labeled([peer.as_str()], seconds(*offset));
             }
         },
     ),
@@ -55,7 +55,7 @@ pub(super) const GOSSIP: &[Metric<Metrics>] = &[
         "Time since the last message from a live peer; its counts may be stale by this much",
         |it, to| {
             for (peer, silence) in &it.peer_silences_ms {
-                to.of([peer.as_str()], seconds(*silence));
+                to.labeled([peer.as_str()], seconds(*silence));
             }
         },
     ),
@@ -92,7 +92,7 @@ pub(super) const DISCOVERY: &[Metric<Metrics>] = &[
         "1 if the last DNS lookup of a discovery name returned no address",
         |it, to| {
             for (name, is_failing) in &it.discovery.names_failing {
-                to.of([name.as_str()], *is_failing);
+                to.labeled([name.as_str()], *is_failing);
             }
         },
     ),
@@ -200,7 +200,7 @@ pub(super) const ROSTER: &[Metric<Metrics>] = &[
     ),
 ];
 
-pub(super) const RIGHTS: &[Metric<Metrics>] = &[
+pub(super) const TOKENS: &[Metric<Metrics>] = &[
     counter(
         "rights_asks",
         &[],
@@ -278,9 +278,9 @@ pub(super) const AUDIT: &[Metric<Metrics>] = &[
         &["rule", "period", "mode"],
         "Hits admitted cluster-wide in the last completed window",
         |it, to| {
-            for one in &it.audited {
-                let mode = one.mode.to_string();
-                to.of([one.rule.as_str(), &one.period, &mode], one.admitted);
+            for sample in &it.audited {
+                let mode = sample.mode.to_string();
+                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.admitted);
             }
         },
     ),
@@ -289,9 +289,9 @@ pub(super) const AUDIT: &[Metric<Metrics>] = &[
         &["rule", "period", "mode"],
         "Highest per-key overshoot in the last completed window, as a fraction of the limit",
         |it, to| {
-            for one in &it.audited {
-                let mode = one.mode.to_string();
-                to.of([one.rule.as_str(), &one.period, &mode], one.excess_ratio);
+            for sample in &it.audited {
+                let mode = sample.mode.to_string();
+                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.excess_ratio);
             }
         },
     ),
@@ -300,9 +300,9 @@ pub(super) const AUDIT: &[Metric<Metrics>] = &[
         &["rule", "period", "mode"],
         "Hits admitted cluster-wide in excess of limits, in completed windows",
         |it, to| {
-            for one in &it.audited_excess {
-                let mode = one.mode.to_string();
-                to.of([one.rule.as_str(), &one.period, &mode], one.hits);
+            for sample in &it.audited_excess {
+                let mode = sample.mode.to_string();
+                to.labeled([sample.rule.as_str(), &sample.period, &mode], sample.hits);
             }
         },
     ),

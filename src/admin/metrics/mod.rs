@@ -24,8 +24,8 @@ pub(crate) mod scrape;
 mod tests;
 
 pub use self::readings::{
-    AuditedExcess, AuditedWindow, DecisionCount, DiscoveryReading, GossipReading, Metrics, RouteReading,
-    UpstreamReading, WaitReading,
+    AuditedExcess, AuditedWindow, DecisionCount, DiscoveryStats, GossipStats, Metrics, RouteStats,
+    UpstreamStats, TokenWaitStats,
 };
 pub use self::scrape::{CONTENT_TYPE, Scrape};
-pub use weir_telemetry::metrics::HistogramReading;
+pub use weir_telemetry::metrics::HistogramSnapshot;

@@ -14,7 +14,7 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
         "build_info",
         &["version"],
         "Weir version; the value is always 1",
-        |_, to| to.of([env!("CARGO_PKG_VERSION")], 1),
+        |_, to| to.labeled([env!("CARGO_PKG_VERSION")], 1),
     ),
     gauge(
         "ready",
@@ -28,7 +28,7 @@ pub(super) const NODE: &[Metric<Metrics>] = &[
         "1 for the active cluster-wide sync mode, 0 for the others",
         |it, to| {
             for mode in MODES {
-                to.of([mode.to_string().as_str()], mode == it.mode);
+                to.labeled([mode.to_string().as_str()], mode == it.mode);
             }
         },
     ),
@@ -105,21 +105,21 @@ pub(super) const TRANSPORT: &[Metric<Metrics>] = &[
             to.each(&[("written", snapshots.written), ("failed", snapshots.failed)]);
         },
     )
-    .only_where(keeps_snapshots),
+    .only_where(has_snapshots),
     gauge(
         "snapshot_counts",
         &[],
         "Number of counters in the last snapshot",
         |it: &Metrics, to| to.one(it.snapshots.unwrap_or_default().rows),
     )
-    .only_where(keeps_snapshots),
+    .only_where(has_snapshots),
     gauge(
         "snapshot_timestamp_seconds",
         &[],
         "Start time of the last snapshot, in Unix seconds",
         |it: &Metrics, to| to.one(it.snapshots.unwrap_or_default().written_at.0 / 1_000),
     )
-    .only_where(keeps_snapshots),
+    .only_where(has_snapshots),
     gauge(
         "certificate_not_after_seconds",
         &["file"],
@@ -155,6 +155,6 @@ pub(super) const KEYS: &[Metric<Metrics>] = &[
     ),
 ];
 
-fn keeps_snapshots(it: &Metrics) -> bool {
+fn has_snapshots(it: &Metrics) -> bool {
     it.snapshots.is_some()
 }

@@ -1,10 +1,10 @@
 //! One snapshot of everything that a node measures.
 
 use weir_core::SyncMode;
-use weir_core::bounded::{EscrowReading, TransferStats};
+use weir_core::bounded::{EscrowStats, TransferStats};
 use weir_core::gossip::ReplicationStats;
-use weir_core::readings::SnapshotReading;
-use weir_telemetry::metrics::HistogramReading;
+use weir_core::readings::SnapshotStats;
+use weir_telemetry::metrics::HistogramSnapshot;
 
 /// One reading of everything that a node measures. Counts are totals since its start.
 #[derive(Clone, Debug, Default)]
@@ -14,7 +14,7 @@ pub struct Metrics {
     /// The cluster-wide mode in force here.
     pub mode: SyncMode,
     /// Answered requests, by route.
-    pub routes: Vec<RouteReading>,
+    pub routes: Vec<RouteStats>,
     /// Of those, requests that the node refused itself, by why.
     pub requests_refused: Vec<(&'static str, u64)>,
     /// Questions to the rate limit service, by interface and outcome.
@@ -30,7 +30,7 @@ pub struct Metrics {
     /// Requests that rules would have denied, had they not only shadowed.
     pub shadow_denials: Vec<(String, u64)>,
     /// Each upstream.
-    pub upstreams: Vec<UpstreamReading>,
+    pub upstreams: Vec<UpstreamStats>,
     /// Requests being answered now.
     pub requests_in_flight: u64,
     /// Client connections open now.
@@ -56,7 +56,7 @@ pub struct Metrics {
     /// Rules whose limits were changed in the running cluster.
     pub limits_changed: u64,
     /// Snapshots of long windows, where they are kept.
-    pub snapshots: Option<SnapshotReading>,
+    pub snapshots: Option<SnapshotStats>,
     /// The file of each certificate in force, and its end in seconds since 1970.
     pub certificate_ends: Vec<(String, u64)>,
     /// Counters held now.
@@ -68,9 +68,9 @@ pub struct Metrics {
     /// Times that a request under a bounded rule found no room to count in.
     pub keys_overflowed: u64,
     /// Gossip datagrams and bytes.
-    pub gossip: GossipReading,
+    pub gossip: GossipStats,
     /// How the search for peers goes.
-    pub discovery: DiscoveryReading,
+    pub discovery: DiscoveryStats,
     /// Other nodes that membership says are alive.
     pub peers_live: u64,
     /// Clock offset of each live peer in milliseconds; positive: it is ahead.
@@ -84,13 +84,13 @@ pub struct Metrics {
     /// What replication did.
     pub replication: ReplicationStats,
     /// Members and shares of bounded mode.
-    pub roster: EscrowReading,
+    pub roster: EscrowStats,
     /// Roster and estate records of peers that could not be read.
     pub records_malformed: u64,
     /// How rights moved between nodes.
     pub transfers: TransferStats,
     /// How requests waited for rights.
-    pub waits: WaitReading,
+    pub waits: TokenWaitStats,
     /// What windows that are over came to.
     pub audited: Vec<AuditedWindow>,
     /// What went beyond limits in all of them.
@@ -127,7 +127,7 @@ pub struct AuditedExcess {
 
 /// The search for peers.
 #[derive(Clone, Debug, Default)]
-pub struct DiscoveryReading {
+pub struct DiscoveryStats {
     /// Distinct addresses that seeds and names lead to, this node's included.
     pub addresses: u64,
     /// Lookups of names, by outcome.
@@ -153,7 +153,7 @@ pub struct DecisionCount {
 
 /// The requests of one route; counts are totals.
 #[derive(Clone, Debug, Default)]
-pub struct RouteReading {
+pub struct RouteStats {
     /// Its name; empty for requests without a route.
     pub route: String,
     /// The upstream that it leads to; empty where it answers by itself.
@@ -161,12 +161,12 @@ pub struct RouteReading {
     /// Answered requests by status class (`2xx`).
     pub requests: Vec<(&'static str, u64)>,
     /// How long they took, from head to the head of the response.
-    pub duration: HistogramReading,
+    pub duration: HistogramSnapshot,
 }
 
 /// One upstream; counts are totals.
 #[derive(Clone, Debug, Default)]
-pub struct UpstreamReading {
+pub struct UpstreamStats {
     /// Its name.
     pub name: String,
     /// Its endpoints, each with its state: `good`, `unhealthy` or `ejected`.
@@ -187,7 +187,7 @@ pub struct UpstreamReading {
 
 /// How requests waited for rights.
 #[derive(Clone, Debug, Default)]
-pub struct WaitReading {
+pub struct TokenWaitStats {
     /// Requests that began to wait.
     pub started: u64,
     /// Requests that found too many waiting.
@@ -195,7 +195,7 @@ pub struct WaitReading {
     /// Waits that ended, by how.
     pub ended: Vec<(&'static str, u64)>,
     /// How long they were.
-    pub duration: HistogramReading,
+    pub duration: HistogramSnapshot,
     /// Requests denied that lacked nothing but rights.
     pub denied_short: u64,
     /// Requests denied in windows of which the node had no share.
@@ -204,7 +204,7 @@ pub struct WaitReading {
 
 /// Datagrams and bytes of the gossip socket.
 #[derive(Clone, Debug, Default)]
-pub struct GossipReading {
+pub struct GossipStats {
     /// Datagrams received.
     pub datagrams_received: u64,
     /// Datagrams sent.

@@ -12,7 +12,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         |it, to| {
             for route in &it.routes {
                 for (class, count) in &route.requests {
-                    to.of([route.route.as_str(), &route.upstream, class], *count);
+                    to.labeled([route.route.as_str(), &route.upstream, class], *count);
                 }
             }
         },
@@ -23,7 +23,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "Time from receiving the request headers until the response headers are ready",
         |it, to| {
             for route in &it.routes {
-                to.of([route.route.as_str(), &route.upstream], &route.duration);
+                to.labeled([route.route.as_str(), &route.upstream], &route.duration);
             }
         },
     ),
@@ -44,7 +44,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
             for decision in &it.decisions {
                 let mode = decision.mode.map(|mode| mode.to_string());
                 let labels = [decision.rule.as_deref(), mode.as_deref(), Some(decision.outcome)];
-                to.of(labels, decision.count);
+                to.labeled(labels, decision.count);
             }
         },
     ),
@@ -54,7 +54,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "Requests denied by a rule",
         |it, to| {
             for (rule, reason, count) in &it.denials {
-                to.of([rule.as_str(), reason], *count);
+                to.labeled([rule.as_str(), reason], *count);
             }
         },
     ),
@@ -71,7 +71,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         |it, to| {
             for upstream in &it.upstreams {
                 for (reason, count) in &upstream.failures {
-                    to.of([upstream.name.as_str(), reason], *count);
+                    to.labeled([upstream.name.as_str(), reason], *count);
                 }
             }
         },
@@ -83,7 +83,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         |it, to| {
             for upstream in &it.upstreams {
                 for (endpoint, state) in &upstream.endpoints {
-                    to.of([upstream.name.as_str(), endpoint, state], 1);
+                    to.labeled([upstream.name.as_str(), endpoint, state], 1);
                 }
             }
         },
@@ -94,7 +94,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "1 if an upstream has no healthy endpoint and requests go to all endpoints (panic mode)",
         |it, to| {
             for upstream in &it.upstreams {
-                to.of([upstream.name.as_str()], upstream.panic);
+                to.labeled([upstream.name.as_str()], upstream.panic);
             }
         },
     ),
@@ -104,7 +104,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "Number of in-flight requests to an upstream",
         |it, to| {
             for upstream in &it.upstreams {
-                to.of([upstream.name.as_str()], upstream.in_flight);
+                to.labeled([upstream.name.as_str()], upstream.in_flight);
             }
         },
     ),
@@ -114,7 +114,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         "Endpoint ejections after consecutive failures (outlier detection)",
         |it, to| {
             for upstream in &it.upstreams {
-                to.of([upstream.name.as_str()], upstream.ejections);
+                to.labeled([upstream.name.as_str()], upstream.ejections);
             }
         },
     ),
@@ -125,7 +125,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         |it, to| {
             for upstream in &it.upstreams {
                 for (outcome, count) in upstream.retries {
-                    to.of([upstream.name.as_str(), outcome], count);
+                    to.labeled([upstream.name.as_str(), outcome], count);
                 }
             }
         },
@@ -137,7 +137,7 @@ pub(super) const REQUESTS: &[Metric<Metrics>] = &[
         |it, to| {
             for upstream in &it.upstreams {
                 for (outcome, count) in upstream.pending_refused {
-                    to.of([upstream.name.as_str(), outcome], count);
+                    to.labeled([upstream.name.as_str(), outcome], count);
                 }
             }
         },
@@ -163,7 +163,7 @@ pub(super) const SERVICE: &[Metric<Metrics>] = &[
         "Requests to the rate limit service",
         |it, to| {
             for (api, outcome, count) in &it.service_requests {
-                to.of([*api, outcome], *count);
+                to.labeled([*api, outcome], *count);
             }
         },
     ),

@@ -21,12 +21,12 @@ impl Scrape<'_> {
     ///
     /// # Errors
     /// A formatter failed; writing to memory does not.
-    pub fn add<S>(&mut self, metrics: &[Metric<S>], part: &S) -> fmt::Result {
-        let mut there = metrics.iter().filter(|metric| metric.is_there(part));
-        there.try_for_each(|metric| self.add_one(metric, part))
+    pub fn add<S>(&mut self, metrics: &[Metric<S>], source: &S) -> fmt::Result {
+        let mut present = metrics.iter().filter(|metric| metric.is_there(source));
+        present.try_for_each(|metric| self.add_one(metric, source))
     }
 
-    fn add_one<S>(&mut self, metric: &Metric<S>, part: &S) -> fmt::Result {
+    fn add_one<S>(&mut self, metric: &Metric<S>, source: &S) -> fmt::Result {
         let kind = match metric.kind {
             MetricKind::Gauge => MetricType::Gauge,
             MetricKind::Counter => MetricType::Counter,
@@ -34,7 +34,7 @@ impl Scrape<'_> {
         };
         let mut encoder = self.0.encode_descriptor(metric.name, metric.help, None, kind)?;
         let mut outcome = Ok(());
-        metric.read(part, |labels, value| {
+        metric.read(source, |labels, value| {
             outcome = outcome.and_then(|()| match labels {
                 [] => add_sample(&mut encoder, metric.kind, value),
                 _ => add_sample(&mut encoder.encode_family(&labels)?, metric.kind, value),
@@ -46,9 +46,9 @@ impl Scrape<'_> {
 
 fn add_sample(to: &mut MetricEncoder<'_>, kind: MetricKind, value: SampleValue<'_>) -> fmt::Result {
     match (value, kind) {
-        (SampleValue::Durations(reading), _) => {
-            let count = reading.buckets.iter().map(|(_, count)| count).sum();
-            to.encode_histogram::<NoLabelSet>(reading.sum_seconds, count, &reading.buckets, None)
+        (SampleValue::Durations(histogram), _) => {
+            let count = histogram.buckets.iter().map(|(_, count)| count).sum();
+            to.encode_histogram::<NoLabelSet>(histogram.sum_seconds, count, &histogram.buckets, None)
         }
         (SampleValue::Whole(number), MetricKind::Gauge) => to.encode_gauge(&number),
         (SampleValue::Real(number), MetricKind::Gauge) => to.encode_gauge(&number),
@@ -72,7 +72,7 @@ impl Metrics {
         cluster::DISCOVERY,
         cluster::REPLICATION,
         cluster::ROSTER,
-        cluster::RIGHTS,
+        cluster::TOKENS,
         cluster::AUDIT,
     ];
 
@@ -81,7 +81,7 @@ impl Metrics {
     /// # Errors
     /// A formatter failed; writing to memory does not.
     pub fn encode(self) -> Result<String, fmt::Error> {
-        text_of(self)
+        encode_text(self)
     }
 
     pub(crate) fn add_to(&self, scrape: &mut Scrape<'_>) -> fmt::Result {
@@ -89,7 +89,7 @@ impl Metrics {
     }
 }
 
-pub(crate) fn text_of(collector: impl Collector) -> Result<String, fmt::Error> {
+pub(crate) fn encode_text(collector: impl Collector) -> Result<String, fmt::Error> {
     let mut registry = Registry::with_prefix("weir");
     registry.register_collector(Box::new(collector));
     let mut text = String::with_capacity(8 << 10);

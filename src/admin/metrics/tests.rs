@@ -1,23 +1,23 @@
 use weir_core::SyncMode;
-use weir_core::bounded::{EscrowReading, TransferStats};
-use weir_core::readings::SnapshotReading;
+use weir_core::bounded::{EscrowStats, TransferStats};
+use weir_core::readings::SnapshotStats;
 
 use super::*;
 
-fn line_of<'a>(text: &'a str, start: &str) -> Option<&'a str> {
+fn find_line<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find(|line| line.starts_with(start))
 }
 
 /// A reading in which each family has a sample.
-fn full() -> Metrics {
+fn full_snapshot() -> Metrics {
     Metrics {
         ready: true,
         mode: SyncMode::Gossip,
-        routes: vec![RouteReading {
+        routes: vec![RouteStats {
             route: "api".into(),
             upstream: "app".into(),
             requests: vec![("2xx", 7), ("4xx", 3)],
-            duration: HistogramReading {
+            duration: HistogramSnapshot {
                 buckets: vec![(0.001, 2), (0.01, 3), (f64::INFINITY, 1)],
                 sum_seconds: 0.5,
             },
@@ -45,22 +45,22 @@ fn full() -> Metrics {
         certificates_refused: 1,
         config_reloads: vec![("applied", 2)],
         certificate_ends: vec![("/tls/a.pem".into(), 1_900_000_000)],
-        upstreams: vec![UpstreamReading {
+        upstreams: vec![UpstreamStats {
             name: "app".into(),
             endpoints: vec![("10.0.0.1:80".into(), "ejected")],
             panic: true,
             ejections: 2,
             retries: [("sent", 5), ("over_budget", 1)],
             failures: vec![("connect", 1)],
-            ..UpstreamReading::default()
+            ..UpstreamStats::default()
         }],
         keys_evicted: 4,
-        gossip: GossipReading {
+        gossip: GossipStats {
             bytes_sent: 12,
             dropped: vec![("bad_tag", 2)],
             ..Default::default()
         },
-        discovery: DiscoveryReading {
+        discovery: DiscoveryStats {
             addresses: 3,
             lookups: vec![("answered", 4)],
             names_failing: vec![("peers:7946".into(), true)],
@@ -71,23 +71,23 @@ fn full() -> Metrics {
         peer_unacknowledged: vec![("b".into(), 17)],
         denials: vec![("per-client".into(), "limit", 4)],
         shadow_denials: vec![("trial".into(), 6)],
-        snapshots: Some(SnapshotReading {
+        snapshots: Some(SnapshotStats {
             written: 3,
-            ..SnapshotReading::default()
+            ..SnapshotStats::default()
         }),
         config_mismatches: 1,
-        roster: EscrowReading {
+        roster: EscrowStats {
             members: 3,
             members_missing: 1,
-            ..EscrowReading::default()
+            ..EscrowStats::default()
         },
         transfers: TransferStats {
             granted: 40,
             ..TransferStats::default()
         },
-        waits: WaitReading {
+        waits: TokenWaitStats {
             ended: vec![("served", 6)],
-            ..WaitReading::default()
+            ..TokenWaitStats::default()
         },
         service_requests: vec![("envoy", "admitted", 1)],
         audited: vec![AuditedWindow {
@@ -109,7 +109,7 @@ fn full() -> Metrics {
 
 #[test]
 fn every_reading_appears_under_its_conventional_name() {
-    let text = full().encode().unwrap();
+    let text = full_snapshot().encode().unwrap();
     for expected in [
         "weir_ready 1",
         "weir_discovery_addresses 3",
@@ -161,6 +161,6 @@ fn every_reading_appears_under_its_conventional_name() {
             "no line `{expected}` in\n{text}"
         );
     }
-    assert!(line_of(&text, "weir_build_info{version=\"").is_some_and(|line| line.ends_with(" 1")));
+    assert!(find_line(&text, "weir_build_info{version=\"").is_some_and(|line| line.ends_with(" 1")));
     assert!(text.ends_with("# EOF\n"));
 }

@@ -19,8 +19,8 @@ pub(super) const CONTENT_TYPE: &str = "text/html; charset=utf-8";
 
 /// What the browser has to keep to: it runs the script of the page and no other, which talks to this node alone. No other page
 /// has it in a frame, where somebody could be made to click on what he does not see.
-static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
-    let [script, style] = ["script", "style"].map(|element| digest(inside(PAGE, element)));
+static CSP: LazyLock<HeaderValue> = LazyLock::new(|| {
+    let [script, style] = ["script", "style"].map(|element| hash_source(element_text(PAGE, element)));
     let policy = format!(
         "default-src 'none'; script-src '{script}'; style-src '{style}'; connect-src 'self'; img-src data:; base-uri 'none'; \
          form-action 'none'; frame-ancestors 'none'"
@@ -29,21 +29,21 @@ static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
 });
 
 /// Adds what keeps the page from harm.
-pub(super) fn guard(headers: &mut HeaderMap) {
-    headers.insert(CONTENT_SECURITY_POLICY, POLICY.clone());
+pub(super) fn add_security_headers(headers: &mut HeaderMap) {
+    headers.insert(CONTENT_SECURITY_POLICY, CSP.clone());
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
 }
 
 /// What stands in the first `element` of `page`.
-fn inside<'p>(page: &'p str, element: &str) -> &'p str {
+fn element_text<'p>(page: &'p str, element: &str) -> &'p str {
     let begin = page.split_once(&format!("<{element}>"));
-    let inside = begin.and_then(|(_, rest)| rest.split_once(&format!("</{element}>")));
-    inside.map_or("", |(inside, _)| inside)
+    let content = begin.and_then(|(_, rest)| rest.split_once(&format!("</{element}>")));
+    content.map_or("", |(content, _)| content)
 }
 
 /// As a policy names what may run (CSP level 3, "hash-source").
-fn digest(text: &str) -> String {
+fn hash_source(text: &str) -> String {
     format!("sha256-{}", STANDARD.encode(Sha256::digest(text)))
 }
 
@@ -68,10 +68,10 @@ mod tests {
             [PAGE.matches("<script>").count(), PAGE.matches("<style>").count()],
             [1, 1]
         );
-        let policy = POLICY.to_str().unwrap();
+        let policy = CSP.to_str().unwrap();
         for element in ["script", "style"] {
-            let text = inside(PAGE, element);
-            assert!(text.len() > 1_000 && policy.contains(&digest(text)), "{element}");
+            let text = element_text(PAGE, element);
+            assert!(text.len() > 1_000 && policy.contains(&hash_source(text)), "{element}");
         }
     }
 }

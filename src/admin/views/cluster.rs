@@ -14,12 +14,12 @@ pub struct PeersView {
     pub peers: Vec<NodeView>,
     /// The names that it looks for peers behind.
     #[serde(default)]
-    pub names: Vec<NameView>,
+    pub names: Vec<DnsNameView>,
 }
 
 /// A name that peers are looked for behind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NameView {
+pub struct DnsNameView {
     /// `HOST:PORT`, as configured.
     pub name: String,
     /// The addresses that it last led to.
@@ -70,7 +70,7 @@ pub struct RosterView {
     /// Replicas, `node/generation`, whose rights the node owns.
     pub inherited: Vec<String>,
     /// The will of the node, and those that name it heir.
-    pub wills: Vec<WillView>,
+    pub wills: Vec<HandoffView>,
 }
 
 /// One member of the roster.
@@ -109,7 +109,7 @@ pub struct ShareView {
 
 /// Who leaves its rights to whom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WillView {
+pub struct HandoffView {
     /// The replica that leaves, `node/generation`.
     pub leaver: String,
     /// The replica that inherits.

@@ -20,7 +20,7 @@ pub use clients::{
     OverridesView, TrafficView, UnitsView, UsagePage, UsageRow,
 };
 pub use cluster::{
-    ForgetView, MemberView, ModeView, NameView, PeersView, RosterView, SelfView, ShareView, WillView,
+    ForgetView, MemberView, ModeView, DnsNameView, PeersView, RosterView, SelfView, ShareView, HandoffView,
 };
 pub use limits::{
     AuditView, ChangeView, ClientWindowView, ExcessView, LimitView, LimitsView, PreviewView,

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use thiserror::Error;
 
-use super::jwks::KeysUrl;
+use super::jwks::JwksUrl;
 
 /// A discovery document cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -21,13 +21,13 @@ pub enum DiscoveryError {
 }
 
 /// The standard location of an issuer's document (§4.1), if its name is a URL.
-pub fn well_known(issuer: &str) -> Option<KeysUrl> {
+pub fn discovery_url(issuer: &str) -> Option<JwksUrl> {
     let base = Some(issuer.trim_end_matches('/')).filter(|base| !base.contains(['?', '#', '{']))?;
     format!("{base}/.well-known/openid-configuration").parse().ok()
 }
 
 /// Returns the JWKS URL in `document`, which was fetched from `source` and must describe `issuer` (§4.3).
-pub(crate) fn jwks_url(document: &[u8], source: &KeysUrl, issuer: &str) -> Result<KeysUrl, DiscoveryError> {
+pub(crate) fn jwks_url(document: &[u8], source: &JwksUrl, issuer: &str) -> Result<JwksUrl, DiscoveryError> {
     let document: Value = serde_json::from_slice(document).map_err(|_| DiscoveryError::Invalid)?;
     let text = |name| {
         document
@@ -39,7 +39,7 @@ pub(crate) fn jwks_url(document: &[u8], source: &KeysUrl, issuer: &str) -> Resul
     if named != issuer {
         return Err(DiscoveryError::OtherIssuer(named.chars().take(200).collect()));
     }
-    let url: KeysUrl = text("jwks_uri")?.parse().map_err(|_| DiscoveryError::Invalid)?;
+    let url: JwksUrl = text("jwks_uri")?.parse().map_err(|_| DiscoveryError::Invalid)?;
     if source.tls && !url.tls {
         return Err(DiscoveryError::Insecure);
     }
@@ -53,13 +53,13 @@ mod tests {
     #[test]
     fn a_document_must_name_the_issuer_and_keep_https() {
         let issuer = "https://id.example/shop/";
-        let source = well_known(issuer).unwrap();
+        let source = discovery_url(issuer).unwrap();
         assert_eq!(
             source.to_string(),
             "https://id.example/shop/.well-known/openid-configuration"
         );
         assert_eq!(
-            [well_known("app"), well_known("https://a/{tenantid}")],
+            [discovery_url("app"), discovery_url("https://a/{tenantid}")],
             [None, None]
         );
         let read = |named: &str, url: &str| {

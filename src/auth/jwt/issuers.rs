@@ -6,60 +6,60 @@ use std::sync::Arc;
 use weir_rules::UnixMillis;
 
 use super::claims::Claims;
-use super::jwks::PublishedKeys;
-use super::tenant::{PLACEHOLDER, Tenant};
-use super::token::{Token, TokenTerms};
-use crate::credential::{CredentialHash, Held};
+use super::jwks::JwksCache;
+use super::tenant::{TENANT_PLACEHOLDER, Tenant};
+use super::token::{Token, TokenPolicy};
+use crate::credential::{CredentialHash, StoredCredential};
 use crate::rejection::TokenRejection;
 use crate::{Consumer, Issuer};
 
 /// All issuers, by name.
 #[derive(Debug, Default)]
-pub(crate) struct Issuers(HashMap<String, Trusted>);
+pub(crate) struct Issuers(HashMap<String, IssuerEntry>);
 
 /// An issuer, and what stands for it as a credential of its consumer.
 #[derive(Debug)]
-struct Trusted {
+struct IssuerEntry {
     issuer: Issuer,
-    published: Option<Arc<PublishedKeys>>,
-    held: Held,
+    jwks: Option<Arc<JwksCache>>,
+    credential: StoredCredential,
 }
 
 impl Issuers {
     /// Those of `consumers`, whose names are unique.
     pub(crate) fn new(consumers: &[Consumer]) -> Self {
         // Issuers that publish under one URL have their keys read once.
-        let mut published: HashMap<_, Arc<PublishedKeys>> = HashMap::new();
+        let mut published: HashMap<_, Arc<JwksCache>> = HashMap::new();
         let mut all = HashMap::new();
-        for (place, consumer) in consumers.iter().enumerate() {
+        for (index, consumer) in consumers.iter().enumerate() {
             for issuer in &consumer.issuers {
                 let keys = issuer.published.as_ref().map(|url| {
                     let keys = published
                         .entry((url, &issuer.fetch))
-                        .or_insert_with(|| PublishedKeys::with_options(url, &issuer.fetch));
+                        .or_insert_with(|| JwksCache::with_options(url, &issuer.fetch));
                     Arc::clone(keys)
                 });
-                let held = Held {
-                    consumer: place,
+                let credential = StoredCredential {
+                    consumer: index,
                     is_basic: false,
                     expires: None,
                     hash: CredentialHash::of_key(format!("token issuer {}", issuer.name).as_bytes()),
                     name: Some(issuer.name.as_str().into()),
                 };
-                let trusted = Trusted {
+                let entry = IssuerEntry {
                     issuer: issuer.clone(),
-                    published: keys,
-                    held,
+                    jwks: keys,
+                    credential,
                 };
-                all.insert(issuer.name.clone(), trusted);
+                all.insert(issuer.name.clone(), entry);
             }
         }
         Self(all)
     }
 
     /// The keys that they publish, each URL once.
-    pub(crate) fn published(&self) -> Vec<Arc<PublishedKeys>> {
-        let published = self.0.values().filter_map(|trusted| trusted.published.clone());
+    pub(crate) fn jwks_caches(&self) -> Vec<Arc<JwksCache>> {
+        let published = self.0.values().filter_map(|entry| entry.jwks.clone());
         let mut all: Vec<_> = published.collect();
         all.sort_unstable_by_key(Arc::as_ptr);
         all.dedup_by(|a, b| Arc::ptr_eq(a, b));
@@ -67,13 +67,13 @@ impl Issuers {
     }
 
     /// Goes on with the published keys that `former` has read.
-    pub(crate) fn take_over(&mut self, former: &Self) {
-        let known = former.published();
-        let own = self
+    pub(crate) fn reuse_caches(&mut self, previous: &Self) {
+        let known = previous.jwks_caches();
+        let caches = self
             .0
             .values_mut()
-            .filter_map(|trusted| trusted.published.as_mut());
-        for published in own {
+            .filter_map(|entry| entry.jwks.as_mut());
+        for published in caches {
             let source = (published.url(), published.options());
             if let Some(same) = known
                 .iter()
@@ -85,20 +85,20 @@ impl Issuers {
     }
 
     /// Verifies the token `text` against `terms` at `now`, and returns its credential and claims.
-    pub(crate) fn prove(
+    pub(crate) fn verify(
         &self,
         text: &str,
-        terms: &TokenTerms,
+        policy: &TokenPolicy,
         now: UnixMillis,
-    ) -> Result<(&Held, Claims), TokenRejection> {
-        let token = Token::read(text).ok_or(TokenRejection::Malformed)?;
-        let (trusted, tenant) = self.find(&token, terms).ok_or(TokenRejection::Issuer)?;
-        let check = || match token.is_for(&trusted.issuer.audiences) {
-            true => token.check_times(terms, now),
+    ) -> Result<(&StoredCredential, Claims), TokenRejection> {
+        let token = Token::parse(text).ok_or(TokenRejection::Malformed)?;
+        let (entry, tenant) = self.find(&token, policy).ok_or(TokenRejection::Issuer)?;
+        let check = || match token.has_audience(&entry.issuer.audiences) {
+            true => token.check_times(policy, now),
             false => Err(TokenRejection::Audience),
         };
         // No key could make an expired token valid, so it need not wait for one.
-        trusted
+        entry
             .verify(&token, tenant)
             .map_err(|rejection| match rejection {
                 TokenRejection::KeysUnavailable => check().err().unwrap_or(rejection),
@@ -106,29 +106,29 @@ impl Issuers {
             })?;
         check()?;
         let claims = token.into_claims();
-        if !claims.satisfy(&trusted.issuer.claims) {
+        if !claims.satisfy(&entry.issuer.claims) {
             return Err(TokenRejection::Claim);
         }
-        if !claims.satisfy(&terms.claims) {
+        if !claims.satisfy(&policy.claims) {
             return Err(TokenRejection::RouteClaim);
         }
-        Ok((&trusted.held, claims))
+        Ok((&entry.credential, claims))
     }
 
     /// Finds the issuer by its exact name, or else as a multi-tenant issuer.
-    fn find<'t>(&self, token: &'t Token<'_>, terms: &TokenTerms) -> Option<(&Trusted, Option<Tenant<'t>>)> {
+    fn find<'t>(&self, token: &'t Token<'_>, policy: &TokenPolicy) -> Option<(&IssuerEntry, Option<Tenant<'t>>)> {
         let name = token
-            .issuer(&terms.issuer_claim)
-            .filter(|name| !name.contains(PLACEHOLDER))?;
-        if let Some(trusted) = self.0.get(name) {
-            return Some((trusted, None));
+            .issuer(&policy.issuer_claim)
+            .filter(|name| !name.contains(TENANT_PLACEHOLDER))?;
+        if let Some(entry) = self.0.get(name) {
+            return Some((entry, None));
         }
-        let tenant = Tenant::of(token, name)?;
-        Some((self.0.get(&tenant.template())?, Some(tenant)))
+        let tenant = Tenant::from_token(token, name)?;
+        Some((self.0.get(&tenant.issuer_template())?, Some(tenant)))
     }
 }
 
-impl Trusted {
+impl IssuerEntry {
     fn verify(&self, token: &Token<'_>, tenant: Option<Tenant<'_>>) -> Result<(), TokenRejection> {
         if self.issuer.algorithm.is_some() && self.issuer.algorithm != token.algorithm() {
             return Err(TokenRejection::Algorithm);
@@ -136,7 +136,7 @@ impl Trusted {
         if token.is_signed_by(&self.issuer.keys) {
             return Ok(());
         }
-        match &self.published {
+        match &self.jwks {
             Some(published) => published.verify(token, tenant),
             None => Err(TokenRejection::Signature),
         }
@@ -151,7 +151,7 @@ mod tests {
     fn a_cached_signature_does_not_outlive_its_token_or_its_key() {
         let fixtures: serde_json::Value = serde_json::from_str(include_str!("tests/tokens.json")).unwrap();
         let text = |at: usize, name: &str| fixtures["signed"][at][name].as_str().unwrap();
-        let prove = |key: usize, seconds: u64| {
+        let verify = |key: usize, seconds: u64| {
             let issuer = Issuer {
                 name: "https://id.example/".to_owned(),
                 keys: vec![crate::jwt::key::TokenKey::of_pem(text(key, "public_key")).unwrap()],
@@ -162,17 +162,17 @@ mod tests {
                 fetch: crate::jwt::jwks::FetchOptions::default(),
             };
             let issuers = issuers_of(vec![issuer]);
-            let proven = issuers.prove(
+            let proven = issuers.verify(
                 text(0, "token"),
-                &TokenTerms::default(),
+                &TokenPolicy::default(),
                 UnixMillis(seconds * 1000),
             );
             proven.err()
         };
         let expiry = 4_102_444_800;
-        assert_eq!([prove(0, 0), prove(0, expiry - 1)], [None, None]);
-        assert_eq!(prove(0, expiry), Some(TokenRejection::Expired));
-        assert_eq!(prove(6, 0), Some(TokenRejection::Signature));
+        assert_eq!([verify(0, 0), verify(0, expiry - 1)], [None, None]);
+        assert_eq!(verify(0, expiry), Some(TokenRejection::Expired));
+        assert_eq!(verify(6, 0), Some(TokenRejection::Signature));
     }
 
     fn issuers_of(issuers: Vec<Issuer>) -> Issuers {
@@ -199,12 +199,12 @@ mod tests {
         };
         let issuers =
             |urls: [&str; 3]| issuers_of(["a", "b", "c"].into_iter().zip(urls).map(issuer).collect());
-        let former = issuers(["https://a/", "https://a/", "https://b/"]);
-        assert_eq!(former.published().len(), 2);
+        let previous = issuers(["https://a/", "https://a/", "https://b/"]);
+        assert_eq!(previous.jwks_caches().len(), 2);
         let mut next = issuers(["https://a/", "https://c/", "https://c/"]);
-        next.take_over(&former);
-        let known = former.published();
-        let is_kept = |one: &Arc<PublishedKeys>| known.iter().any(|known| Arc::ptr_eq(known, one));
-        assert_eq!(next.published().iter().filter(|one| is_kept(one)).count(), 1);
+        next.reuse_caches(&previous);
+        let known = previous.jwks_caches();
+        let is_kept = |one: &Arc<JwksCache>| known.iter().any(|known| Arc::ptr_eq(known, one));
+        assert_eq!(next.jwks_caches().iter().filter(|one| is_kept(one)).count(), 1);
     }
 }

@@ -13,7 +13,7 @@ const KEYS_MAX: usize = 100;
 /// ring does not verify signatures of RSA keys below 2,048 bits.
 const MODULUS_BYTES_MIN: usize = 256;
 
-const LENIENT: GeneralPurpose = GeneralPurpose::new(
+const BASE64_LENIENT: GeneralPurpose = GeneralPurpose::new(
     &base64::alphabet::URL_SAFE,
     GeneralPurposeConfig::new()
         .with_decode_padding_mode(DecodePaddingMode::Indifferent)
@@ -57,9 +57,9 @@ pub(crate) fn from_jwk(jwk: &Value) -> Option<Jwk> {
     if text("use").is_some_and(|usage| usage != "sig") {
         return None;
     }
-    let key = match parameters(jwk) {
+    let key = match key_from_params(jwk) {
         Some(key) => TokenKey::new(key, ""),
-        None => certificate(jwk)?,
+        None => key_from_x5c(jwk)?,
     };
     Some(Jwk {
         id: text("kid").map(str::to_owned),
@@ -71,7 +71,7 @@ pub(crate) fn from_jwk(jwk: &Value) -> Option<Jwk> {
     })
 }
 
-fn parameters(jwk: &Value) -> Option<DecodingKey> {
+fn key_from_params(jwk: &Value) -> Option<DecodingKey> {
     let text = |name| jwk.get(name)?.as_str();
     let point = |width| {
         let (x, y) = (coordinate(text("x")?, width)?, coordinate(text("y")?, width)?);
@@ -80,7 +80,7 @@ fn parameters(jwk: &Value) -> Option<DecodingKey> {
     };
     match (text("kty")?, text("crv")) {
         ("RSA", _) => {
-            let (modulus, exponent) = (integer(text("n")?)?, integer(text("e")?)?);
+            let (modulus, exponent) = (decode_integer(text("n")?)?, decode_integer(text("e")?)?);
             (modulus.len() >= MODULUS_BYTES_MIN)
                 .then(|| DecodingKey::from_rsa_raw_components(&modulus, &exponent))
         }
@@ -92,7 +92,7 @@ fn parameters(jwk: &Value) -> Option<DecodingKey> {
 }
 
 /// The key of the first certificate in `x5c` (RFC 7517 §4.7).
-fn certificate(jwk: &Value) -> Option<TokenKey> {
+fn key_from_x5c(jwk: &Value) -> Option<TokenKey> {
     let der = jwk.get("x5c")?.get(0)?.as_str()?;
     TokenKey::of_pem(&format!(
         "-----BEGIN CERTIFICATE-----\n{der}\n-----END CERTIFICATE-----"
@@ -102,17 +102,17 @@ fn certificate(jwk: &Value) -> Option<TokenKey> {
 
 /// Accepts both base64 alphabets, with or without padding.
 fn decode(text: &str) -> Option<Vec<u8>> {
-    LENIENT.decode(text.replace('+', "-").replace('/', "_")).ok()
+    BASE64_LENIENT.decode(text.replace('+', "-").replace('/', "_")).ok()
 }
 
 /// Drops leading zeros, such as the sign byte of Java's `BigInteger`, which ring rejects.
-fn integer(text: &str) -> Option<Vec<u8>> {
+fn decode_integer(text: &str) -> Option<Vec<u8>> {
     Some(decode(text)?.into_iter().skip_while(|byte| *byte == 0).collect())
 }
 
 /// Restores the fixed width that encoders of big integers lose.
 fn coordinate(text: &str, width: usize) -> Option<Vec<u8>> {
-    let digits = integer(text)?;
+    let digits = decode_integer(text)?;
     Some([vec![0; width.checked_sub(digits.len())?], digits].concat())
 }
 
@@ -129,7 +129,7 @@ mod tests {
     }
 
     fn verifies(document: &Value, fixture: &Value) -> bool {
-        let token = Token::read(fixture["token"].as_str().unwrap()).unwrap();
+        let token = Token::parse(fixture["token"].as_str().unwrap()).unwrap();
         let keys = parse(document.to_string().as_bytes());
         token.is_signed_by(keys.iter().map(|jwk| &jwk.key))
     }

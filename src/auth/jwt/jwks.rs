@@ -23,7 +23,7 @@ use crate::rejection::TokenRejection;
 
 /// The URL of published keys: `https://HOST[:PORT]/PATH`, or `http://…` in a network of one's own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct KeysUrl {
+pub struct JwksUrl {
     /// Whether it is `https`.
     pub tls: bool,
     /// Host name or address; an IPv6 address stands without its brackets.
@@ -37,24 +37,24 @@ pub struct KeysUrl {
 /// A text is no URL of published keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("invalid JWKS URL")]
-pub struct NoKeysUrl;
+pub struct InvalidJwksUrl;
 
-impl FromStr for KeysUrl {
-    type Err = NoKeysUrl;
+impl FromStr for JwksUrl {
+    type Err = InvalidJwksUrl;
 
-    fn from_str(text: &str) -> Result<Self, NoKeysUrl> {
-        let uri: Uri = text.parse().map_err(|_| NoKeysUrl)?;
+    fn from_str(text: &str) -> Result<Self, InvalidJwksUrl> {
+        let uri: Uri = text.parse().map_err(|_| InvalidJwksUrl)?;
         let tls = uri.scheme() == Some(&Scheme::HTTPS);
         let authority = uri.authority().map_or("", |authority| authority.as_str());
         let host = uri.host().unwrap_or_default();
         if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || host.is_empty() || authority.contains('@') {
-            return Err(NoKeysUrl);
+            return Err(InvalidJwksUrl);
         }
         let port = match authority
             .strip_prefix(host)
             .and_then(|rest| rest.strip_prefix(':'))
         {
-            Some(port) => port.parse().ok().filter(|port| *port != 0).ok_or(NoKeysUrl)?,
+            Some(port) => port.parse().ok().filter(|port| *port != 0).ok_or(InvalidJwksUrl)?,
             None if tls => 443,
             None => 80,
         };
@@ -71,7 +71,7 @@ impl FromStr for KeysUrl {
     }
 }
 
-impl KeysUrl {
+impl JwksUrl {
     /// The host as a request names it, with the port where the scheme does not imply it.
     #[must_use]
     pub fn authority(&self) -> String {
@@ -87,7 +87,7 @@ impl KeysUrl {
     }
 }
 
-impl fmt::Display for KeysUrl {
+impl fmt::Display for JwksUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.tls { "https" } else { "http" };
         write!(f, "{scheme}://{}{}", self.authority(), self.path)
@@ -149,43 +149,43 @@ impl fmt::Debug for FetchOptions {
 
 /// The cached keys from one URL.
 #[derive(Debug)]
-pub struct PublishedKeys {
-    url: KeysUrl,
+pub struct JwksCache {
+    url: JwksUrl,
     options: FetchOptions,
     /// `None` until the first successful fetch.
     keys: ArcSwapOption<Vec<Jwk>>,
     is_missed: AtomicBool,
     /// Never locked for a token with a cached key.
     misses: Mutex<KeyMisses>,
-    failure: ArcSwapOption<String>,
+    last_error: ArcSwapOption<String>,
 }
 
 /// A document holds no keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the JWKS document has no `keys` list with a public signing key")]
-pub struct NoKeys;
+pub struct EmptyJwks;
 
-impl PublishedKeys {
+impl JwksCache {
     /// Creates an empty cache for the JWKS at `url`.
     #[must_use]
-    pub fn new(url: &KeysUrl) -> Arc<Self> {
+    pub fn new(url: &JwksUrl) -> Arc<Self> {
         Self::with_options(url, &FetchOptions::default())
     }
 
-    pub(crate) fn with_options(url: &KeysUrl, options: &FetchOptions) -> Arc<Self> {
+    pub(crate) fn with_options(url: &JwksUrl, options: &FetchOptions) -> Arc<Self> {
         Arc::new(Self {
             url: url.clone(),
             options: options.clone(),
             keys: ArcSwapOption::empty(),
             is_missed: AtomicBool::new(false),
             misses: Mutex::default(),
-            failure: ArcSwapOption::empty(),
+            last_error: ArcSwapOption::empty(),
         })
     }
 
     /// The URL of the JWKS or of the discovery document.
     #[must_use]
-    pub fn url(&self) -> &KeysUrl {
+    pub fn url(&self) -> &JwksUrl {
         &self.url
     }
 
@@ -199,7 +199,7 @@ impl PublishedKeys {
     ///
     /// # Errors
     /// The document is invalid, insecure or for another issuer.
-    pub fn discover(&self, document: &[u8]) -> Result<KeysUrl, DiscoveryError> {
+    pub fn discover(&self, document: &[u8]) -> Result<JwksUrl, DiscoveryError> {
         let issuer = self.options.discovered_issuer.as_deref();
         discovery::jwks_url(document, &self.url, issuer.ok_or(DiscoveryError::Invalid)?)
     }
@@ -219,30 +219,30 @@ impl PublishedKeys {
     ///
     /// # Errors
     /// It has no usable key. The cache is unchanged.
-    pub fn renew(&self, document: &[u8]) -> Result<usize, NoKeys> {
+    pub fn renew(&self, document: &[u8]) -> Result<usize, EmptyJwks> {
         let keys = jwk::parse(document);
         let count = keys.len();
         if count == 0 {
-            return Err(NoKeys);
+            return Err(EmptyJwks);
         }
         let mut misses = self.misses();
         self.keys.store(Some(Arc::new(keys)));
         misses.fetch_succeeded();
-        self.failure.store(None);
+        self.last_error.store(None);
         Ok(count)
     }
 
     /// Records why a fetch failed.
     #[doc(hidden)]
     pub fn fetch_failed(&self, reason: String) {
-        self.failure.store(Some(reason.into()));
+        self.last_error.store(Some(reason.into()));
     }
 
     /// Why the last fetch failed, if it did.
     #[doc(hidden)]
     #[must_use]
-    pub fn failure(&self) -> Option<String> {
-        self.failure.load().as_deref().cloned()
+    pub fn last_error(&self) -> Option<String> {
+        self.last_error.load().as_deref().cloned()
     }
 
     /// Whether any fetch has succeeded.
@@ -320,7 +320,7 @@ mod tests {
             ),
             ("http://[::1]:80/", ("::1", 80, "[::1]")),
         ] {
-            let url: KeysUrl = text.parse().unwrap();
+            let url: JwksUrl = text.parse().unwrap();
             assert_eq!((url.host.as_str(), url.port, url.authority().as_str()), expected);
             assert_eq!(url.to_string().parse(), Ok(url));
         }
@@ -333,7 +333,7 @@ mod tests {
             "https://h:0/",
             "https://:1/",
         ] {
-            assert_eq!(text.parse::<KeysUrl>(), Err(NoKeysUrl), "{text}");
+            assert_eq!(text.parse::<JwksUrl>(), Err(InvalidJwksUrl), "{text}");
         }
     }
 
@@ -345,8 +345,8 @@ mod tests {
         let token = |fixture: &Value| fixture["token"].as_str().unwrap().to_owned();
         let (first_token, second_token) = (token(first), token(second));
         let [first_token, second_token] =
-            [&first_token, &second_token].map(|text| Token::read(text).unwrap());
-        let keys = PublishedKeys::new(&"https://h/".parse().unwrap());
+            [&first_token, &second_token].map(|text| Token::parse(text).unwrap());
+        let keys = JwksCache::new(&"https://h/".parse().unwrap());
         assert_eq!(
             keys.verify(&first_token, None),
             Err(TokenRejection::KeysUnavailable)
@@ -366,7 +366,7 @@ mod tests {
         );
         assert_eq!([keys.is_missed(), keys.is_missed()], [true, false]);
         for broken in ["", "{}", r#"{"keys":[]}"#, &document(&[&secret])] {
-            assert_eq!(keys.renew(broken.as_bytes()), Err(NoKeys), "{broken}");
+            assert_eq!(keys.renew(broken.as_bytes()), Err(EmptyJwks), "{broken}");
         }
         assert_eq!(keys.verify(&first_token, None), Ok(()), "the former keys stay");
         assert_eq!(keys.renew(document(&[&second["jwk"]]).as_bytes()), Ok(1));

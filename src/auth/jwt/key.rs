@@ -94,7 +94,7 @@ impl TokenKey {
         }
         let key = DecodingKey::from_ec_pem(pem).map_err(|_| NoKey::Unreadable)?;
         match key.kind() {
-            DecodingKeyKind::SecretOrDer(point) if matches!(point.len(), P256_POINT | P384_POINT) => {
+            DecodingKeyKind::SecretOrDer(point) if matches!(point.len(), P256_POINT_BYTES | P384_POINT_BYTES) => {
                 Ok(Self::new(key, text))
             }
             _ => Err(NoKey::Curve),
@@ -157,10 +157,10 @@ impl TokenKey {
 
     /// Whether it has signed that, by the algorithm that the token names.
     pub(crate) fn confirms(&self, algorithm: &str, signed: &Signed<'_>) -> bool {
-        static READY: Once = Once::new();
+        static INSTALL_PROVIDER: Once = Once::new();
         // Whoever else installed one in this process has the same to check.
-        READY.call_once(|| {
-            let _ = RING.install_default();
+        INSTALL_PROVIDER.call_once(|| {
+            let _ = RING_PROVIDER.install_default();
         });
         let check = |algorithm| {
             let checked =
@@ -186,11 +186,11 @@ impl fmt::Debug for TokenKey {
 }
 
 /// Bytes of an uncompressed point (SEC 1 §2.3.3).
-const P256_POINT: usize = 65;
-const P384_POINT: usize = 97;
+const P256_POINT_BYTES: usize = 65;
+const P384_POINT_BYTES: usize = 97;
 
 /// Checks signatures by ring, and makes none.
-static RING: CryptoProvider = CryptoProvider {
+static RING_PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(Error::from(ErrorKind::InvalidAlgorithm)),
     verifier_factory: |algorithm, key| {
         Ok(Box::new(RingVerifier {
@@ -271,13 +271,13 @@ mod tests {
 
     #[test]
     fn the_example_of_the_standard_is_confirmed_by_its_key_alone() {
-        let token = Token::read(RFC_TOKEN).unwrap();
+        let token = Token::parse(RFC_TOKEN).unwrap();
         let key = TokenKey::of_secret(&format!("base64:{RFC_KEY}")).unwrap();
         assert!(token.is_signed_by([&key]));
         assert!(key.is_for("HS512") && !key.is_for("RS256"));
         assert!(!token.is_signed_by([&TokenKey::of_secret(RFC_KEY).unwrap()]));
         let changed = RFC_TOKEN.replace("eyJpc3MiOiJqb2Ui", "eyJpc3MiOiJqb2Ei");
-        assert!(!Token::read(&changed).unwrap().is_signed_by([&key]));
+        assert!(!Token::parse(&changed).unwrap().is_signed_by([&key]));
     }
 
     #[test]
@@ -293,7 +293,7 @@ mod tests {
             let keys = [TokenKey::of_pem(&pem).unwrap(), jwk.key];
             for other in signed {
                 let (token, its_pem) = (text(other, "token"), text(other, "public_key"));
-                let token = Token::read(&token).unwrap();
+                let token = Token::parse(&token).unwrap();
                 assert_eq!(token.is_signed_by([&keys[0]]), its_pem == pem, "{algorithm}");
                 assert_eq!(token.is_signed_by([&keys[1]]), other == fixture, "{algorithm}");
                 // Nobody who knows a public key can sign with it as with a secret.

@@ -5,13 +5,13 @@ use std::fmt;
 
 use http::header::{AUTHORIZATION, COOKIE};
 use http::{HeaderMap, HeaderName, HeaderValue};
-use weir_rules::FormText;
+use weir_rules::FormEncoded;
 
-use crate::credential_source::{after_scheme, only};
+use crate::credential_source::{after_scheme, single_header};
 
 /// Where a request may have a signed token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum TokenPlace {
+pub enum TokenLocation {
     /// In this header, as `Bearer TOKEN`. Only `Authorization` requires the scheme.
     Header(HeaderName),
     /// In this cookie.
@@ -20,32 +20,32 @@ pub enum TokenPlace {
     Query(String),
 }
 
-impl TokenPlace {
+impl TokenLocation {
     /// The token that a request with these `headers` and this `query` has here. Of two in one place there is none.
     pub(crate) fn token<'r>(&self, headers: &'r HeaderMap, query: &'r str) -> Option<Cow<'r, str>> {
         let token = match self {
             Self::Header(name) => {
-                let value = only(headers, name).ok().flatten()?;
+                let value = single_header(headers, name).ok().flatten()?;
                 let is_bare = *name != AUTHORIZATION && value.contains(&b'.') && !value.contains(&b' ');
                 let token = after_scheme(value, b"bearer").or(is_bare.then_some(value))?;
                 Cow::Borrowed(std::str::from_utf8(token).ok()?)
             }
             Self::Cookie(name) => {
-                let value = cookies(headers).find_map(|cookie| value_of(cookie, name))?;
+                let value = cookies(headers).find_map(|cookie| cookie_value(cookie, name))?;
                 cookie_token(std::str::from_utf8(value).ok()?)
             }
-            Self::Query(name) => FormText::parameter(query, name)?.to_string().into(),
+            Self::Query(name) => FormEncoded::parameter(query, name)?.to_string().into(),
         };
         Some(token).filter(|token| !token.is_empty())
     }
 
     /// Takes the token out of what goes upstream, but for that of a query.
-    pub(crate) fn hide(&self, headers: &mut HeaderMap) {
+    pub(crate) fn strip(&self, headers: &mut HeaderMap) {
         match self {
             Self::Header(name) => drop(headers.remove(name)),
             Self::Cookie(name) => {
                 let others: Vec<_> = cookies(headers)
-                    .filter(|cookie| value_of(cookie, name).is_none())
+                    .filter(|cookie| cookie_value(cookie, name).is_none())
                     .collect();
                 let others = others.join(&b"; "[..]);
                 headers.remove(COOKIE);
@@ -68,13 +68,13 @@ fn cookies(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
     pairs.map(<[u8]>::trim_ascii).filter(|pair| !pair.is_empty())
 }
 
-fn value_of<'c>(cookie: &'c [u8], name: &str) -> Option<&'c [u8]> {
+fn cookie_value<'c>(cookie: &'c [u8], name: &str) -> Option<&'c [u8]> {
     cookie.strip_prefix(name.as_bytes())?.strip_prefix(b"=")
 }
 
 /// Removes the percent-encoding, quotes and `Bearer` prefix that web frameworks add to cookie values.
 fn cookie_token(value: &str) -> Cow<'_, str> {
-    fn bare(value: &str) -> &str {
+    fn unwrap_token(value: &str) -> &str {
         let unquoted = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
         let value = unquoted.unwrap_or(value);
         match value.split_once(' ') {
@@ -83,13 +83,13 @@ fn cookie_token(value: &str) -> Cow<'_, str> {
         }
     }
     if !value.contains(['%', '+']) || value.contains('&') {
-        return bare(value).into();
+        return unwrap_token(value).into();
     }
-    let decoded = FormText::parameter(&format!("t={value}"), "t").map(|text| text.to_string());
-    bare(&decoded.unwrap_or_default()).to_owned().into()
+    let decoded = FormEncoded::parameter(&format!("t={value}"), "t").map(|text| text.to_string());
+    unwrap_token(&decoded.unwrap_or_default()).to_owned().into()
 }
 
-impl fmt::Display for TokenPlace {
+impl fmt::Display for TokenLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Header(name) if *name == AUTHORIZATION => f.write_str("jwt"),
@@ -100,9 +100,9 @@ impl fmt::Display for TokenPlace {
     }
 }
 
-impl TokenPlace {
+impl TokenLocation {
     /// Reads what stands behind `jwt`.
-    pub(crate) fn read(rest: &str) -> Option<Self> {
+    pub(crate) fn parse(rest: &str) -> Option<Self> {
         if rest.is_empty() {
             return Some(Self::Header(AUTHORIZATION));
         }
@@ -148,7 +148,7 @@ mod tests {
         ] {
             let value = HeaderValue::from_bytes(value.as_bytes()).unwrap();
             let headers = HeaderMap::from_iter([(HeaderName::from_static(name), value)]);
-            let token = TokenPlace::read(place).unwrap().token(&headers, "");
+            let token = TokenLocation::parse(place).unwrap().token(&headers, "");
             assert_eq!(token.as_deref(), expected, "{headers:?}");
         }
     }
@@ -157,7 +157,7 @@ mod tests {
     fn hiding_a_cookie_keeps_others_that_are_not_ascii() {
         let value = HeaderValue::from_bytes("city=Köln; s=t; flag".as_bytes()).unwrap();
         let mut headers = HeaderMap::from_iter([(COOKIE, value)]);
-        TokenPlace::Cookie("s".to_owned()).hide(&mut headers);
+        TokenLocation::Cookie("s".to_owned()).strip(&mut headers);
         assert_eq!(headers[COOKIE].as_bytes(), "city=Köln; flag".as_bytes());
     }
 
@@ -171,11 +171,11 @@ mod tests {
             ("jwt:query:jwt", &[], "a=1&jw%74=%74", ""),
         ] {
             let rest = place.strip_prefix("jwt").unwrap();
-            let found = TokenPlace::read(rest).unwrap();
+            let found = TokenLocation::parse(rest).unwrap();
             assert_eq!(found.to_string(), place);
             let mut headers = headers(fields);
             assert_eq!(found.token(&headers, query).as_deref(), Some("t"), "{place}");
-            found.hide(&mut headers);
+            found.strip(&mut headers);
             let cookies = headers.get(COOKIE).map_or("", |value| value.to_str().unwrap());
             assert_eq!(
                 (cookies, headers.len()),
@@ -184,7 +184,7 @@ mod tests {
             );
         }
         for text in [":", ":header:", ":header:a b", ":cookie:a=b", ":body:a", "s"] {
-            assert_eq!(TokenPlace::read(text), None, "{text}");
+            assert_eq!(TokenLocation::parse(text), None, "{text}");
         }
     }
 }

@@ -14,7 +14,7 @@ use super::key::{Signed, TokenKey};
 const GENERATION_ENTRIES: usize = 7168;
 
 /// SHA-256 of a key's fingerprint and a token's digest. The token itself is not kept.
-type Entry = [u8; 32];
+type CacheKey = [u8; 32];
 
 thread_local! {
     /// One per thread, so that workers share no lock.
@@ -39,8 +39,8 @@ pub(crate) fn is_signed_by_any<'k>(
 /// Approximates least recently used eviction: when the current generation is full, the previous one is dropped.
 #[derive(Default)]
 struct SignatureCache {
-    current: HashSet<Entry>,
-    previous: HashSet<Entry>,
+    current: HashSet<CacheKey>,
+    previous: HashSet<CacheKey>,
 }
 
 impl SignatureCache {
@@ -67,7 +67,7 @@ impl SignatureCache {
     }
 
     /// Whether `entry` is cached. If so, it moves to the current generation.
-    fn refresh(&mut self, entry: Entry) -> bool {
+    fn refresh(&mut self, entry: CacheKey) -> bool {
         if self.current.contains(&entry) {
             return true;
         }
@@ -78,7 +78,7 @@ impl SignatureCache {
         is_cached
     }
 
-    fn insert(&mut self, entry: Entry) {
+    fn insert(&mut self, entry: CacheKey) {
         if self.current.len() == GENERATION_ENTRIES {
             std::mem::swap(&mut self.current, &mut self.previous);
             self.current.clear();

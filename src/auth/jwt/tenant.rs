@@ -3,7 +3,7 @@
 use super::token::Token;
 
 /// The part of an issuer name that stands for the tenant.
-pub const PLACEHOLDER: &str = "{tenantid}";
+pub const TENANT_PLACEHOLDER: &str = "{tenantid}";
 
 /// The tenant that a token claims to belong to.
 #[derive(Clone, Copy)]
@@ -14,20 +14,20 @@ pub(crate) struct Tenant<'t> {
 
 impl<'t> Tenant<'t> {
     /// Returns the tenant of a token from `issuer`, if `tid` is a GUID.
-    pub(crate) fn of(token: &'t Token<'_>, issuer: &'t str) -> Option<Self> {
-        let id = token.text("tid")?;
+    pub(crate) fn from_token(token: &'t Token<'_>, issuer: &'t str) -> Option<Self> {
+        let id = token.string_claim("tid")?;
         let is_guid = id.split('-').map(str::len).eq([8, 4, 4, 4, 12])
             && id.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit());
         is_guid.then_some(Self { id, issuer })
     }
 
     /// The issuer name with the placeholder in place of the tenant ID.
-    pub(crate) fn template(self) -> String {
-        self.issuer.replace(self.id, PLACEHOLDER)
+    pub(crate) fn issuer_template(self) -> String {
+        self.issuer.replace(self.id, TENANT_PLACEHOLDER)
     }
 
     /// Whether a key published for `issuer` may sign for this tenant. The shared JWKS also lists keys of single tenants.
     pub(crate) fn accepts_key_of(self, issuer: &str) -> bool {
-        issuer.replace(PLACEHOLDER, self.id) == self.issuer
+        issuer.replace(TENANT_PLACEHOLDER, self.id) == self.issuer
     }
 }

@@ -16,7 +16,7 @@ use crate::rejection::TokenRejection;
 pub const TOKEN_BYTES_MAX: usize = 16 * 1024;
 
 /// The fields of a header that Weir understands where it says that a reader has to: none (RFC 7515 §4.1.11).
-const CRITICAL: &str = "crit";
+const CRIT_HEADER: &str = "crit";
 
 /// Default tolerance for `nbf`. Issuers set it to their own current time, so any clock skew would reject fresh tokens.
 const NOT_BEFORE_LEEWAY: Duration = Duration::from_secs(60);
@@ -32,11 +32,11 @@ pub(crate) struct Token<'t> {
 
 /// What the tokens of a route have to say.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TokenTerms {
+pub struct TokenPolicy {
     /// The claim, or else the field of the header, that names the issuer.
     pub issuer_claim: String,
     /// Which of its times are looked at.
-    pub times: TokenTimes,
+    pub times: TimeChecks,
     /// How far ahead of now a token may end; `None`: it may end at any time, or never.
     pub lifetime_max: Option<Duration>,
     /// Tolerated clock skew for all times. `None`: 60 seconds for `nbf` only.
@@ -47,7 +47,7 @@ pub struct TokenTerms {
 
 /// Which times of a token are looked at: `exp`, its end, and `nbf`, its beginning (RFC 7519 §4.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TokenTimes {
+pub enum TimeChecks {
     /// Those that it has.
     #[default]
     Present,
@@ -60,11 +60,11 @@ pub enum TokenTimes {
     },
 }
 
-impl Default for TokenTerms {
+impl Default for TokenPolicy {
     fn default() -> Self {
         Self {
             issuer_claim: "iss".to_owned(),
-            times: TokenTimes::default(),
+            times: TimeChecks::default(),
             lifetime_max: None,
             leeway: None,
             claims: Vec::new(),
@@ -74,7 +74,7 @@ impl Default for TokenTerms {
 
 impl<'t> Token<'t> {
     /// Reads the compact form of RFC 7515 §7.1; `None` for what is none.
-    pub(crate) fn read(text: &'t str) -> Option<Self> {
+    pub(crate) fn parse(text: &'t str) -> Option<Self> {
         if text.len() > TOKEN_BYTES_MAX {
             return None;
         }
@@ -89,7 +89,7 @@ impl<'t> Token<'t> {
             serde_json::from_slice(&BASE64_URL.decode(part).ok()?).ok()
         };
         let header = object(header)?;
-        (!header.contains_key(CRITICAL)).then_some(Self {
+        (!header.contains_key(CRIT_HEADER)).then_some(Self {
             claims: object(claims)?,
             header,
             message,
@@ -99,12 +99,12 @@ impl<'t> Token<'t> {
 
     /// Whom it says that it is from, in the claim or else in the field of the header that is called `claim`.
     pub(crate) fn issuer(&self, claim: &str) -> Option<&str> {
-        let said = self.claims.get(claim).or_else(|| self.header.get(claim))?;
-        said.as_str().filter(|issuer| !issuer.is_empty())
+        let value = self.claims.get(claim).or_else(|| self.header.get(claim))?;
+        value.as_str().filter(|issuer| !issuer.is_empty())
     }
 
     /// The top-level claim `name`, if it is a string.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+    pub(crate) fn string_claim(&self, name: &str) -> Option<&str> {
         self.claims.get(name)?.as_str()
     }
 
@@ -132,21 +132,21 @@ impl<'t> Token<'t> {
     }
 
     /// Whether it is for one of `audiences` (RFC 7519 §4.1.3); all are, where there are none.
-    pub(crate) fn is_for(&self, audiences: &[String]) -> bool {
-        let is_one = |said: &Value| {
-            said.as_str()
-                .is_some_and(|said| audiences.iter().any(|one| one == said))
+    pub(crate) fn has_audience(&self, audiences: &[String]) -> bool {
+        let is_accepted = |value: &Value| {
+            value.as_str()
+                .is_some_and(|value| audiences.iter().any(|one| one == value))
         };
         audiences.is_empty()
             || match self.claims.get("aud") {
-                Some(Value::Array(several)) => several.iter().any(is_one),
-                Some(one) => is_one(one),
+                Some(Value::Array(several)) => several.iter().any(is_accepted),
+                Some(one) => is_accepted(one),
                 None => false,
             }
     }
 
     /// Checks `exp`, `nbf` and the remaining lifetime at `now`.
-    pub(crate) fn check_times(&self, terms: &TokenTerms, now: UnixMillis) -> Result<(), TokenRejection> {
+    pub(crate) fn check_times(&self, policy: &TokenPolicy, now: UnixMillis) -> Result<(), TokenRejection> {
         // Issuers count whole seconds.
         #[expect(clippy::cast_precision_loss, reason = "exact for the next 285 million years")]
         let now = (now.0 / 1000) as f64;
@@ -156,18 +156,18 @@ impl<'t> Token<'t> {
                 .and_then(Value::as_f64)
                 .ok_or(TokenRejection::InvalidTime)
         };
-        let (checks_exp, checks_nbf) = match terms.times {
-            TokenTimes::Present => (self.claims.contains_key("exp"), self.claims.contains_key("nbf")),
-            TokenTimes::Required { exp, nbf } => (exp, nbf),
+        let (checks_exp, checks_nbf) = match policy.times {
+            TimeChecks::Present => (self.claims.contains_key("exp"), self.claims.contains_key("nbf")),
+            TimeChecks::Required { exp, nbf } => (exp, nbf),
         };
-        let leeway = terms.leeway.unwrap_or_default().as_secs_f64();
+        let leeway = policy.leeway.unwrap_or_default().as_secs_f64();
         if checks_exp && time("exp")? + leeway <= now {
             return Err(TokenRejection::Expired);
         }
-        if checks_nbf && time("nbf")? > now + terms.leeway.unwrap_or(NOT_BEFORE_LEEWAY).as_secs_f64() {
+        if checks_nbf && time("nbf")? > now + policy.leeway.unwrap_or(NOT_BEFORE_LEEWAY).as_secs_f64() {
             return Err(TokenRejection::NotYetValid);
         }
-        match terms.lifetime_max {
+        match policy.lifetime_max {
             Some(max) if time("exp")? - now > max.as_secs_f64() + leeway => Err(TokenRejection::Lifetime),
             _ => Ok(()),
         }
@@ -195,39 +195,39 @@ mod tests {
     #[test]
     fn a_token_holds_from_its_beginning_until_its_end() {
         let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
-        let token = Token::read(&text).unwrap();
-        let required = |exp, nbf| TokenTimes::Required { exp, nbf };
+        let token = Token::parse(&text).unwrap();
+        let required = |exp, nbf| TimeChecks::Required { exp, nbf };
         for (times, lifetime_max, expected) in [
-            (TokenTimes::Present, None, [false, true, true, false]),
+            (TimeChecks::Present, None, [false, true, true, false]),
             (required(true, false), None, [true, true, true, false]),
             (required(false, true), None, [false, true, true, true]),
             (required(false, false), None, [true; 4]),
-            (TokenTimes::Present, Some(50), [false, false, true, false]),
+            (TimeChecks::Present, Some(50), [false, false, true, false]),
         ] {
-            let terms = TokenTerms {
+            let policy = TokenPolicy {
                 times,
                 lifetime_max: lifetime_max.map(Duration::from_secs),
                 leeway: Some(Duration::ZERO),
-                ..TokenTerms::default()
+                ..TokenPolicy::default()
             };
             let holds = [99_999, 100_000, 199_999, 200_000]
-                .map(|now| token.check_times(&terms, UnixMillis(now)).is_ok());
-            assert_eq!(holds, expected, "{terms:?}");
+                .map(|now| token.check_times(&policy, UnixMillis(now)).is_ok());
+            assert_eq!(holds, expected, "{policy:?}");
         }
     }
 
     #[test]
     fn leeway_extends_expiry_only_when_configured() {
         let text = token(&serde_json::json!({ "nbf": 100, "exp": 200 }));
-        let token = Token::read(&text).unwrap();
+        let token = Token::parse(&text).unwrap();
         for (leeway, first, last) in [(None, 40, 199), (Some(5), 95, 204)] {
-            let terms = TokenTerms {
+            let policy = TokenPolicy {
                 leeway: leeway.map(Duration::from_secs),
-                ..TokenTerms::default()
+                ..TokenPolicy::default()
             };
             assert_eq!(
                 [first - 1, first, last, last + 1]
-                    .map(|now| token.check_times(&terms, UnixMillis(now * 1000))),
+                    .map(|now| token.check_times(&policy, UnixMillis(now * 1000))),
                 [
                     Err(TokenRejection::NotYetValid),
                     Ok(()),
@@ -247,16 +247,16 @@ mod tests {
             (serde_json::json!({ "exp": 9.5 }), true, true),
         ] {
             let text = token(&claims);
-            let token = Token::read(&text).unwrap();
-            let required_exp = TokenTerms {
-                times: TokenTimes::Required {
+            let token = Token::parse(&text).unwrap();
+            let required_exp = TokenPolicy {
+                times: TimeChecks::Required {
                     exp: true,
                     nbf: false,
                 },
-                ..TokenTerms::default()
+                ..TokenPolicy::default()
             };
             assert_eq!(
-                token.check_times(&TokenTerms::default(), now).is_ok(),
+                token.check_times(&TokenPolicy::default(), now).is_ok(),
                 present,
                 "{claims}"
             );
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn the_issuer_stands_in_a_claim_or_else_in_the_header() {
         let text = token(&serde_json::json!({ "iss": "app", "sub": 7, "empty": "" }));
-        let token = Token::read(&text).unwrap();
+        let token = Token::parse(&text).unwrap();
         assert_eq!(
             [token.issuer("iss"), token.issuer("kid")],
             [Some("app"), Some("k1")]
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn what_is_no_token_is_told_from_one() {
         let good = token(&serde_json::json!({}));
-        assert!(Token::read(&good).is_some());
+        assert!(Token::parse(&good).is_some());
         let critical = format!(
             "{}.{}.",
             BASE64_URL.encode(r#"{"crit":["b64"]}"#),
@@ -303,7 +303,7 @@ mod tests {
             &critical,
             &long,
         ] {
-            assert!(Token::read(text).is_none(), "{text:.60}");
+            assert!(Token::parse(text).is_none(), "{text:.60}");
         }
     }
 
@@ -329,9 +329,9 @@ mod tests {
             (serde_json::json!({}), false),
         ] {
             let text = token(&claims);
-            let token = Token::read(&text).unwrap();
-            assert_eq!(token.is_for(&["api".to_owned()]), expected, "{claims}");
-            assert!(token.is_for(&[]));
+            let token = Token::parse(&text).unwrap();
+            assert_eq!(token.has_audience(&["api".to_owned()]), expected, "{claims}");
+            assert!(token.has_audience(&[]));
         }
     }
 }

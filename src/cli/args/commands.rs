@@ -134,7 +134,7 @@ pub struct KongArgs {
 }
 
 /// Names the modes, so that a slip is answered with the nearest one.
-fn any_mode() -> impl TypedValueParser<Value = SyncMode> {
+fn mode_parser() -> impl TypedValueParser<Value = SyncMode> {
     PossibleValuesParser::new(["local", "gossip", "bounded"]).try_map(|mode| mode.parse::<SyncMode>())
 }
 
@@ -156,7 +156,7 @@ pub struct StatusArgs {
 #[derive(Clone, Debug, Args)]
 pub struct ModeArgs {
     /// Sync mode to switch to. Omit it to print the active mode.
-    #[arg(value_parser = any_mode())]
+    #[arg(value_parser = mode_parser())]
     pub mode: Option<SyncMode>,
     /// The node that is asked.
     #[command(flatten)]
@@ -208,7 +208,7 @@ pub enum KeygenCommand {
 #[derive(Clone, Debug, Args)]
 pub struct ApiKeyArgs {
     /// Generate a basic authentication password for this username.
-    #[arg(long, value_name = "NAME", value_parser = username)]
+    #[arg(long, value_name = "NAME", value_parser = parse_username)]
     pub user: Option<String>,
     /// Read an existing key or password from standard input and print only its hash.
     #[arg(long)]
@@ -216,7 +216,7 @@ pub struct ApiKeyArgs {
 }
 
 /// RFC 7617 §2: the first colon ends it.
-fn username(text: &str) -> Result<String, String> {
+fn parse_username(text: &str) -> Result<String, String> {
     if text.is_empty() || text.contains(':') {
         return Err("the username must not be empty or contain `:`".to_owned());
     }

@@ -8,7 +8,7 @@ use weir_core::{Money, RuleError, WindowLimit};
 use super::AdminNode;
 
 /// Validates a limit, and returns its canonical text. Dollars remain, because only the node knows whether the rule counts money.
-fn limit(text: &str) -> Result<String, RuleError> {
+fn parse_limit(text: &str) -> Result<String, RuleError> {
     let limit: WindowLimit = Money::to_hits(text, true)?.parse()?;
     Ok(if text.contains('$') {
         Money::limit_text(limit)
@@ -108,7 +108,7 @@ pub enum LimitsCommand {
         /// New limits, such as `5/minute`, `'$200/month'`, `'10/second burst 50'`, `'20 concurrent'`, `'queue 200 for 1s'` or
         /// `'ban 10m after 20/minute'`. They replace all of the rule's limits unless --keep is set. Its queue and
         /// ban stay unless you give new ones.
-        #[arg(required = true, value_name = "LIMIT", value_parser = limit)]
+        #[arg(required = true, value_name = "LIMIT", value_parser = parse_limit)]
         windows: Vec<String>,
         /// The client to change instead of the whole rule.
         #[command(flatten)]

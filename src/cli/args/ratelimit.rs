@@ -5,7 +5,7 @@ use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches};
 use super::RunArgs;
 
 /// The flags of `weir run` that have no meaning here.
-pub(crate) const UNSUPPORTED: [&str; 22] = [
+pub(crate) const UNSUPPORTED_FLAGS: [&str; 22] = [
     "config",
     "kong",
     "listen",
@@ -31,7 +31,7 @@ pub(crate) const UNSUPPORTED: [&str; 22] = [
 ];
 
 /// The default admin address. Port 8001 is a common admin port of Envoy, which may start later in the same pod.
-pub(crate) const ADMIN: &str = "127.0.0.1:17946";
+pub(crate) const ADMIN_ADDRESS: &str = "127.0.0.1:17946";
 
 /// Flags of `weir ratelimit`.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Args for RatelimitArgs {
         let command = RunArgs::augment_args(command).arg(peer_service);
         command
             .mut_args(
-                |arg| match arg.get_long().is_some_and(|flag| UNSUPPORTED.contains(&flag)) {
+                |arg| match arg.get_long().is_some_and(|flag| UNSUPPORTED_FLAGS.contains(&flag)) {
                     true => arg.hide(true),
                     false => arg,
                 },
@@ -70,7 +70,7 @@ impl Args for RatelimitArgs {
             })
             .mut_arg("admin", |arg| {
                 arg.help(format!(
-                    "Address of the admin API [default: {ADMIN}, or a free port]"
+                    "Address of the admin API [default: {ADMIN_ADDRESS}, or a free port]"
                 ))
             })
     }
@@ -98,7 +98,7 @@ impl FromArgMatches for RatelimitArgs {
 
 impl RatelimitArgs {
     /// Returns whether `flag` or its variable is set.
-    pub(crate) fn has(&self, flag: &str) -> bool {
+    pub(crate) fn has_flag(&self, flag: &str) -> bool {
         !self.run.given(flag).is_empty()
     }
 }

@@ -130,7 +130,7 @@ run_args! {
 }
 
 /// What `-h` has, to fit a screen. `--help` has all.
-const IN_SHORT_HELP: [&str; 8] = [
+const SHORT_HELP_FLAGS: [&str; 8] = [
     "--config",
     "--listen",
     "--admin",
@@ -249,17 +249,17 @@ impl Field {
         let setting = arguments()
             .iter()
             .find(|argument| argument.flag == Some(self.flag));
-        let arg = setting.map_or_else(|| beside_settings(self.flag), of_setting);
+        let arg = setting.map_or_else(|| non_setting_arg(self.flag), setting_arg);
         let heading = Some(self.heading).filter(|heading| !heading.is_empty());
         arg.id(self.name)
             .value_parser((self.parser)())
             .help_heading(heading)
-            .hide_short_help(!IN_SHORT_HELP.contains(&self.flag))
+            .hide_short_help(!SHORT_HELP_FLAGS.contains(&self.flag))
     }
 }
 
 /// The flag of a setting.
-fn of_setting(argument: &'static Argument) -> Arg {
+fn setting_arg(argument: &'static Argument) -> Arg {
     let name = argument.flag.unwrap_or_default().trim_start_matches('-');
     let arg = Arg::new(name)
         .long(name)
@@ -273,12 +273,12 @@ fn of_setting(argument: &'static Argument) -> Arg {
             .num_args(0..=1)
             .require_equals(true)
             .default_missing_value("true"),
-        ArgumentValues::Many => several(arg),
+        ArgumentValues::Many => multi_valued(arg),
     }
 }
 
 /// The flags that are no settings: files, and the one rule that the command line can say.
-fn beside_settings(flag: &str) -> Arg {
+fn non_setting_arg(flag: &str) -> Arg {
     match flag {
         "--config" => Arg::new("config")
             .long("config")
@@ -295,7 +295,7 @@ fn beside_settings(flag: &str) -> Arg {
                  directory of files. --config can add other settings, and --sync-mode overrides the \
                  `policy` of its rate limits [default: none]",
             ),
-        "--limit" => several(Arg::new("limits").long("limit").env("WEIR_LIMIT"))
+        "--limit" => multi_valued(Arg::new("limits").long("limit").env("WEIR_LIMIT"))
             .value_name("HITS/PERIOD")
             .help(
                 "Rate limit, such as `5/minute`, `1000/hour` or `100/10s`. Repeat to enforce several \
@@ -330,6 +330,6 @@ fn beside_settings(flag: &str) -> Arg {
 }
 
 /// Takes several values, separated by commas or by being repeated.
-fn several(arg: Arg) -> Arg {
+fn multi_valued(arg: Arg) -> Arg {
     arg.action(ArgAction::Append).value_delimiter(',')
 }

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Error, Parser as _};
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 use super::Cli;
 
@@ -13,9 +13,9 @@ impl Cli {
     ///
     /// # Errors
     /// Those of clap, help and version among them.
-    pub fn read(words: &[OsString]) -> Result<Self, Error> {
-        Self::try_parse_from(words).map_err(|mut error| {
-            if let Some(tip) = tip(words, &error) {
+    pub fn parse_args(args: &[OsString]) -> Result<Self, Error> {
+        Self::try_parse_from(args).map_err(|mut error| {
+            if let Some(tip) = tip(args, &error) {
                 error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
             }
             error
@@ -23,10 +23,10 @@ impl Cli {
     }
 }
 
-fn tip(words: &[OsString], error: &Error) -> Option<String> {
-    let tip = match (error.kind(), words.get(1)?.to_str()?) {
+fn tip(args: &[OsString], error: &Error) -> Option<String> {
+    let tip = match (error.kind(), args.get(1)?.to_str()?) {
         (ErrorKind::UnknownArgument, "run" | "check") => {
-            return missing_flag(&plain(&error.get(ContextKind::InvalidArg)?.to_string()));
+            return suggest_flag(&sanitize(&error.get(ContextKind::InvalidArg)?.to_string()));
         }
         (ErrorKind::InvalidSubcommand, "reload") => {
             "to reload the configuration, send SIGHUP: `kill -HUP PID` or `systemctl reload weir`"
@@ -43,7 +43,7 @@ fn tip(words: &[OsString], error: &Error) -> Option<String> {
     Some(tip.to_owned())
 }
 
-fn missing_flag(word: &str) -> Option<String> {
+fn suggest_flag(word: &str) -> Option<String> {
     Some(match word {
         flag if flag.starts_with('-') => return None,
         "true" | "false" => format!("a boolean flag takes its value after `=`, as in `--log-json={word}`"),
@@ -64,8 +64,8 @@ mod tests {
     #[test]
     fn a_slip_is_answered_with_what_may_have_been_meant() {
         let refusal = |line: &str| {
-            let words: Vec<_> = line.split(' ').map(OsString::from).collect();
-            Cli::read(&words).unwrap_err().to_string()
+            let args: Vec<_> = line.split(' ').map(OsString::from).collect();
+            Cli::parse_args(&args).unwrap_err().to_string()
         };
         for (line, tip) in [
             ("weir reload", "SIGHUP"),

@@ -8,7 +8,7 @@ use weir_config::FILE_BYTES_MAX;
 
 use crate::args::ConvertCommand;
 use crate::config::kong::export_kong;
-use crate::output::complain;
+use crate::output::print_err;
 
 /// Writes the converted file to standard output or where it is told to, and on standard error what has no equivalent, and
 /// what became of the routes. Returns 1 when the file cannot be converted, after every error in it, and nothing is written
@@ -22,13 +22,13 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
     let conversion = match export_kong(&files) {
         Ok(conversion) => conversion,
         Err(errors) => {
-            complain(errors);
+            print_err(errors);
             return Ok(ExitCode::FAILURE);
         }
     };
     let (yaml, summary) = (conversion.yaml, conversion.summary);
     if yaml.len() > FILE_BYTES_MAX {
-        complain(format_args!(
+        print_err(format_args!(
             "the converted configuration exceeds the maximum file size of {FILE_BYTES_MAX} bytes; run the \
              Kong file directly with `weir run --kong`"
         ));
@@ -40,8 +40,8 @@ pub fn run(command: &ConvertCommand) -> anyhow::Result<ExitCode> {
         }
         None => std::io::stdout().write_all(yaml.as_bytes())?,
     }
-    conversion.findings.iter().for_each(complain);
-    complain(&summary);
+    conversion.findings.iter().for_each(print_err);
+    print_err(&summary);
     Ok(if args.strict && summary.closed_count() > 0 {
         ExitCode::FAILURE
     } else {

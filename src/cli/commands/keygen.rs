@@ -36,10 +36,10 @@ fn api_key(args: &ApiKeyArgs) -> anyhow::Result<()> {
     let mut out = io::stdout().lock();
     if args.stdin {
         let mut key = String::new();
-        let most = CREDENTIAL_BYTES_MAX as u64 + 2;
+        let bytes_max = CREDENTIAL_BYTES_MAX as u64 + 2;
         io::stdin()
             .lock()
-            .take(most)
+            .take(bytes_max)
             .read_to_string(&mut key)
             .context("failed to read the key from standard input")?;
         let key = key.strip_suffix('\n').unwrap_or(&key);

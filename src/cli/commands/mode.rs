@@ -15,14 +15,14 @@ use crate::output::print;
 /// the switch itself stands, and goes on spreading.
 pub async fn run(args: &ModeArgs) -> anyhow::Result<()> {
     let Some(mode) = args.mode else {
-        return print(told(&status::ask(&mut args.node.client()?).await?));
+        return print(format_mode(&status::fetch(&mut args.node.client()?).await?));
     };
-    let (answer, nodes) = switch(args.node.address(), args.node.bearer_token()?.as_deref(), mode).await?;
+    let (response, nodes) = switch(args.node.address(), args.node.bearer_token()?.as_deref(), mode).await?;
     let noun = if nodes == 1 { "node" } else { "nodes" };
-    print(format_args!("{}\n", report(&answer, nodes, noun)))
+    print(format_args!("{}\n", format_switch(&response, nodes, noun)))
 }
 
-fn told(status: &StatusView) -> String {
+fn format_mode(status: &StatusView) -> String {
     let Some(mode) = status.mode else {
         return "the node does not report its sync mode\n".to_owned();
     };
@@ -35,9 +35,9 @@ fn told(status: &StatusView) -> String {
     }
 }
 
-fn report(answer: &ModeView, nodes: usize, noun: &str) -> String {
-    let mode = answer.mode;
-    match &answer.from {
+fn format_switch(response: &ModeView, nodes: usize, noun: &str) -> String {
+    let mode = response.mode;
+    match &response.from {
         None => format!("mode {mode}, active on {nodes} {noun}"),
         Some(from) => {
             format!("mode {mode}, acknowledged by {nodes} {noun}; active for windows that start after {from}")
@@ -53,16 +53,16 @@ mod tests {
 
     #[test]
     fn its_answer_says_where_the_mode_is_in_force_and_from_when_on() {
-        let mut answer = ModeView {
+        let mut response = ModeView {
             mode: SyncMode::Bounded,
             version: 1,
             from: Some("2026-01-05T12:00:05Z".to_owned()),
         };
         assert_eq!(
-            report(&answer, 4, "nodes"),
+            format_switch(&response, 4, "nodes"),
             "mode bounded, acknowledged by 4 nodes; active for windows that start after 2026-01-05T12:00:05Z"
         );
-        answer.from = None;
-        assert_eq!(report(&answer, 1, "node"), "mode bounded, active on 1 node");
+        response.from = None;
+        assert_eq!(format_switch(&response, 1, "node"), "mode bounded, active on 1 node");
     }
 }

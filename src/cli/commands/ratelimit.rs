@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use weir_gateway::{Placement, run_ratelimit};
+use weir_gateway::{ExplicitSettings, run_ratelimit};
 use weir_ratelimit_service::standalone::{Environment, Standalone};
 
 use super::run::exit_code;
@@ -36,11 +36,11 @@ pub(crate) fn run(args: &RatelimitArgs) -> anyhow::Result<ExitCode> {
             "ignoring environment variables that do not apply to Weir"
         );
     }
-    let mut placement = Placement::default();
-    placement.keeps_admin = args.has("--admin");
-    placement.keeps_gossip = args.has("--gossip");
-    placement.keeps_cluster_id = args.has("--cluster-id");
-    placement.accepts_unencrypted = args.has("--insecure-gossip") && config.cluster.insecure_gossip;
+    let mut placement = ExplicitSettings::default();
+    placement.keeps_admin = args.has_flag("--admin");
+    placement.keeps_gossip = args.has_flag("--gossip");
+    placement.keeps_cluster_id = args.has_flag("--cluster-id");
+    placement.accepts_unencrypted = args.has_flag("--insecure-gossip") && config.cluster.insecure_gossip;
     placement.peer_service.clone_from(&args.peer_service);
     let service = Standalone::new(environment).context("failed to set up TLS")?;
     run_ratelimit(service, config, &placement).map(exit_code)

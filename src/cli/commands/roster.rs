@@ -2,7 +2,7 @@
 
 use http::Method;
 use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView};
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 use crate::args::{RosterArgs, RosterCommand};
 use crate::output::print;
@@ -15,21 +15,21 @@ pub async fn run(args: &RosterArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
     match &args.command {
         None | Some(RosterCommand::List) => {
-            let roster: RosterView = node.ask(Method::GET, "/v1/roster", None::<()>).await?;
-            print(listing(&roster))
+            let roster: RosterView = node.call(Method::GET, "/v1/roster", None::<()>).await?;
+            print(format_roster(&roster))
         }
-        Some(RosterCommand::Forget { node: gone }) => {
-            let body = serde_json::json!({ "node": gone });
-            let _: ForgetView = node.ask(Method::POST, "/v1/roster/forget", Some(body)).await?;
+        Some(RosterCommand::Forget { node: removed }) => {
+            let body = serde_json::json!({ "node": removed });
+            let _: ForgetView = node.call(Method::POST, "/v1/roster/forget", Some(body)).await?;
             print(format_args!(
-                "removed {gone} from the roster; its share is redistributed in later windows (run `weir \
+                "removed {removed} from the roster; its share is redistributed in later windows (run `weir \
                  roster` to see when)\n"
             ))
         }
     }
 }
 
-fn listing(roster: &RosterView) -> String {
+fn format_roster(roster: &RosterView) -> String {
     if !roster.bounded {
         return "no rule uses bounded mode\n".to_owned();
     }
@@ -46,23 +46,23 @@ fn listing(roster: &RosterView) -> String {
     for replica in &roster.inherited {
         out += &line(replica, "handed off its tokens to this node");
     }
-    for will in roster.wills.iter().filter(|will| !will.executed) {
+    for handoff in roster.wills.iter().filter(|handoff| !handoff.executed) {
         out += &line(
-            &will.leaver,
-            &format!("is handing off its tokens to {}", will.heir),
+            &handoff.leaver,
+            &format!("is handing off its tokens to {}", handoff.heir),
         );
     }
     out
 }
 
-fn line(what: &str, text: &str) -> String {
-    format!("{:<24} {}\n", plain(what), plain(text))
+fn line(label: &str, text: &str) -> String {
+    format!("{:<24} {}\n", sanitize(label), sanitize(text))
 }
 
 /// The node, with its generation where several of its lives are listed.
 fn label(member: &MemberView, members: &[MemberView]) -> String {
-    let lives = members.iter().filter(|other| other.node_id == member.node_id);
-    if lives.count() > 1 {
+    let incarnations = members.iter().filter(|other| other.node_id == member.node_id);
+    if incarnations.count() > 1 {
         format!("{}/{}", member.node_id, member.generation)
     } else {
         member.node_id.clone()
@@ -128,7 +128,7 @@ mod tests {
             wills: Vec::new(),
         };
         let lines = |roster: &RosterView| -> Vec<String> {
-            let text = listing(roster);
+            let text = format_roster(roster);
             let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
             text.lines().map(words).collect()
         };

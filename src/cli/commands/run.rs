@@ -6,16 +6,16 @@ use std::sync::atomic::AtomicBool;
 
 use anyhow::Context as _;
 use weir_config::Config;
-use weir_gateway::{Ending, Gateway, Hangups, Load, Look, Source};
+use weir_gateway::{ShutdownOutcome, Gateway, ControlSignals, ConfigLoader, FileDigests, ConfigSource};
 
 use crate::args::RunArgs;
-use crate::config::host_checks::Inspection;
+use crate::config::host_checks::HostCheck;
 use crate::config::kong::files as kong_files;
-use crate::config::{Loaded, UnknownVariables};
+use crate::config::{LoadedConfig, UnknownVariables};
 use crate::log::{start_log, startup_error};
 
 /// What a shell reports of a program that SIGINT ended (128 + 2).
-const INTERRUPTED: u8 = 130;
+const EXIT_INTERRUPTED: u8 = 130;
 
 /// Runs a node until a signal stops it. At SIGHUP it reads its configuration anew, from the same sources.
 ///
@@ -24,13 +24,13 @@ const INTERRUPTED: u8 = 130;
 /// node died.
 pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
     // Reading a large configuration takes a while, and whoever changes it meanwhile says so.
-    let hangups = Hangups::heeded().context("failed to install signal handlers")?;
+    let hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
     // Before it is read, so that no later change of it is missed.
-    let of_kong = args
+    let kong_paths = args
         .kong
         .iter()
         .flat_map(|path| kong_files(path).unwrap_or_default());
-    let file = Look::at(args.config.iter().cloned().chain(of_kong));
+    let file = FileDigests::at(args.config.iter().cloned().chain(kong_paths));
     let had_settings = AtomicBool::new(false);
     let loaded = match args.load_again(&had_settings) {
         Ok(loaded) => loaded,
@@ -40,7 +40,7 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::FAILURE);
         }
     };
-    let faults = Inspection::of(&loaded).faults;
+    let faults = HostCheck::run(&loaded).errors;
     if !faults.is_empty() {
         faults.iter().for_each(startup_error);
         return Ok(ExitCode::FAILURE);
@@ -51,19 +51,19 @@ pub fn run(args: &RunArgs) -> anyhow::Result<ExitCode> {
         weir_telemetry::log::warn!(name, "ignoring unknown environment variable");
     }
     let args = args.clone();
-    let load: Load = Arc::new(move || args.load_again(&had_settings).map(into_config));
-    Gateway::run_heeding(config, &Source { load, file }, hangups).map(exit_code)
+    let load: ConfigLoader = Arc::new(move || args.load_again(&had_settings).map(into_config));
+    Gateway::run_with_signals(config, &ConfigSource { load, file }, hangups).map(exit_code)
 }
 
-pub(crate) fn exit_code(ending: Ending) -> ExitCode {
+pub(crate) fn exit_code(ending: ShutdownOutcome) -> ExitCode {
     match ending {
-        Ending::Drained => ExitCode::SUCCESS,
-        Ending::Interrupted => ExitCode::from(INTERRUPTED),
+        ShutdownOutcome::Drained => ExitCode::SUCCESS,
+        ShutdownOutcome::Interrupted => ExitCode::from(EXIT_INTERRUPTED),
     }
 }
 
 /// Logs ineffective settings and differences from Kong, and frees the syntax tree, which is larger than the configuration.
-fn into_config(loaded: Loaded) -> Config {
+fn into_config(loaded: LoadedConfig) -> Config {
     for warning in loaded.config.warnings(&loaded.layer) {
         weir_telemetry::log::warn!(%warning, "configuration may not work as intended");
     }

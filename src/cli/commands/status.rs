@@ -3,16 +3,16 @@
 use std::process::ExitCode;
 
 use http::Method;
-use weir_admin::status::{Insight, status};
+use weir_admin::status::{StatusInputs, status};
 use weir_admin::views::{NodeState, NodeStatusView, PeersView, StatusView, Urgency};
 use weir_client::admin::AdminClient;
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 use crate::args::StatusArgs;
-use crate::terminal::{self, Shown, table, text};
+use crate::terminal::{self, Rendered, table, table_text};
 
 /// What a script is told where something needs attention: neither a failure of the command nor wrong arguments.
-const NEEDS_ATTENTION: u8 = 3;
+const EXIT_PROBLEMS: u8 = 3;
 
 /// Shows the cluster of the node at `--admin`: 0 where all is well, 3 where something needs attention.
 ///
@@ -21,27 +21,27 @@ const NEEDS_ATTENTION: u8 = 3;
 pub async fn run(args: &StatusArgs) -> anyhow::Result<ExitCode> {
     let mut node = args.node.client()?;
     let urgency = terminal::show(args.watch, args.json, async || {
-        let status = ask(&mut node).await?;
+        let status = fetch(&mut node).await?;
         let json = serde_json::to_string_pretty(&status)?;
-        let text = screen(&status);
-        Ok((Shown { text, json }, status.urgency))
+        let text = render(&status);
+        Ok((Rendered { text, json }, status.urgency))
     });
     Ok(match urgency.await? {
         Urgency::None | Urgency::Note => ExitCode::SUCCESS,
-        Urgency::Soon | Urgency::Now => ExitCode::from(NEEDS_ATTENTION),
+        Urgency::Soon | Urgency::Now => ExitCode::from(EXIT_PROBLEMS),
     })
 }
 
 /// What the node says of its cluster. One of the first release says less, and is judged here.
-pub(crate) async fn ask(node: &mut AdminClient) -> anyhow::Result<StatusView> {
-    if let Some(status) = node.ask_if_known("/v1/status").await? {
+pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<StatusView> {
+    if let Some(status) = node.get_if_supported("/v1/status").await? {
         return Ok(status);
     }
-    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
-    Ok(status(&peers, &Insight::default()))
+    let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
+    Ok(status(&peers, &StatusInputs::default()))
 }
 
-fn screen(status: &StatusView) -> String {
+fn render(status: &StatusView) -> String {
     let mut out = headline(status);
     for finding in &status.findings {
         let mark = match finding.urgency {
@@ -52,31 +52,31 @@ fn screen(status: &StatusView) -> String {
         let stop = if finding.problem.ends_with('?') { "" } else { "." };
         out.push_str(&format!(
             "\n{mark} {}{stop}\n   → {}.\n",
-            plain(&finding.problem),
-            plain(&finding.remedy)
+            sanitize(&finding.problem),
+            sanitize(&finding.remedy)
         ));
     }
     out.push('\n');
-    out.push_str(&nodes(status));
+    out.push_str(&node_table(status));
     out
 }
 
 fn headline(status: &StatusView) -> String {
     let nodes = status.nodes.len();
     let count = |ready| status.nodes.iter().filter(|node| node.ready == ready).count();
-    let (ready, untold) = (count(Some(true)), count(None));
+    let (ready, unknown) = (count(Some(true)), count(None));
     let noun = if nodes == 1 { "node" } else { "nodes" };
-    let ready = match (nodes - ready, untold) {
+    let ready = match (nodes - ready, unknown) {
         (0, _) => "all ready".to_owned(),
-        (rest, untold) if rest == untold => format!("{ready} ready, {untold} unknown"),
+        (rest, unknown) if rest == unknown => format!("{ready} ready, {unknown} unknown"),
         _ => format!("{ready} ready"),
     };
     let mode = status.mode.map_or(String::new(), |mode| format!(", {mode} mode"));
-    let pressing = status
+    let urgent = status
         .findings
         .iter()
         .filter(|finding| finding.urgency > Urgency::Note);
-    let attention = match pressing.count() {
+    let attention = match urgent.count() {
         0 if status.findings.is_empty() => "No problems found.".to_owned(),
         0 => "No urgent problems, but see the notes.".to_owned(),
         1 => "1 problem needs attention:".to_owned(),
@@ -85,16 +85,16 @@ fn headline(status: &StatusView) -> String {
     format!("{nodes} {noun}, {ready}{mode}. {attention}\n")
 }
 
-fn nodes(status: &StatusView) -> String {
+fn node_table(status: &StatusView) -> String {
     let mut table = table([
         "NODE", "STATE", "MODE", "CONFIG", "CLOCK", "VERSION", "LISTEN", "ADMIN",
     ]);
-    for (place, row) in status.nodes.iter().enumerate() {
+    for (index, row) in status.nodes.iter().enumerate() {
         let node = &row.node;
-        let is_asked = place == 0;
+        let is_queried = index == 0;
         let known = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
         let offset = node.clock_offset_ms.filter(|_| node.state != NodeState::Dead);
-        let clock = match is_asked.then_some(0).or(offset) {
+        let clock = match is_queried.then_some(0).or(offset) {
             Some(0) => "0 ms".to_owned(),
             Some(offset) => format!("{offset:+} ms"),
             None => "?".to_owned(),
@@ -108,7 +108,7 @@ fn nodes(status: &StatusView) -> String {
         table.add_row(
             [
                 node.node_id.clone(),
-                state(row).to_owned(),
+                state_label(row).to_owned(),
                 known(&mode),
                 config.to_owned(),
                 clock,
@@ -116,13 +116,13 @@ fn nodes(status: &StatusView) -> String {
                 known(&node.listen_address),
                 known(&node.admin_address),
             ]
-            .map(|cell| plain(&cell).into_owned()),
+            .map(|cell| sanitize(&cell).into_owned()),
         );
     }
-    text(&table)
+    table_text(&table)
 }
 
-fn state(row: &NodeStatusView) -> &'static str {
+fn state_label(row: &NodeStatusView) -> &'static str {
     match (row.node.state, row.ready) {
         (NodeState::Dead, _) => "UNREACHABLE",
         (NodeState::Leaving, _) => "stopping",
@@ -172,7 +172,7 @@ mod tests {
         };
         let lines = |status: &StatusView| -> Vec<String> {
             let words = |line: &str| line.split_whitespace().collect::<Vec<_>>().join(" ");
-            screen(status).lines().map(words).collect()
+            render(status).lines().map(words).collect()
         };
         assert_eq!(
             lines(&status),

@@ -6,18 +6,18 @@ use std::process::ExitCode;
 
 use weir_admin::views::{UsagePage, UsageRow};
 use weir_client::admin::unsupported;
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 use super::limits::units::Units;
 use crate::args::{UsageArgs, UsageFormat};
-use crate::output::{complain, print, print_json};
-use crate::terminal::{table, text};
+use crate::output::{print_err, print, print_json};
+use crate::terminal::{table, table_text};
 
-const HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
+const CSV_HEADER: &str = "rule,client,tier,period,window_start,window_end,used,limit\n";
 /// About a megabyte.
 const PAGE_ROWS: usize = 5_000;
 /// The exit code for a report that may lack hits.
-const INCOMPLETE: u8 = 3;
+const EXIT_INCOMPLETE: u8 = 3;
 
 /// Prints the report, and its warnings on standard error. It reads all pages first, so a slow reader cannot make the report expire.
 ///
@@ -35,12 +35,12 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
     for (at, rows) in usage.chunks(PAGE_ROWS).chain([&[][..]]).take(pages).enumerate() {
         match args.format {
             UsageFormat::Csv => {
-                let header = if at == 0 { HEADER } else { "" };
+                let header = if at == 0 { CSV_HEADER } else { "" };
                 print(header.to_owned() + &rows.iter().map(csv_line).collect::<String>())?;
             }
             UsageFormat::Json => print_json(json_lines(rows, at == 0, at + 1 == pages)?)?,
             UsageFormat::Table if at == 0 => {
-                print(as_table(&usage, &Units::of(&mut args.node.client()?).await?))?;
+                print(as_table(&usage, &Units::fetch(&mut args.node.client()?).await?))?;
             }
             UsageFormat::Table => {}
         }
@@ -60,17 +60,17 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
         } else {
             ""
         };
-        complain(format_args!(
+        print_err(format_args!(
             "no usage{whose} is recorded for the {} window",
             args.window
         ));
     }
     for warning in BTreeSet::from_iter(warnings) {
-        complain(format_args!("warning: {warning}"));
+        print_err(format_args!("warning: {warning}"));
     }
     if args.require_complete && !complete {
-        complain("error: the report is not known to be complete");
-        return Ok(ExitCode::from(INCOMPLETE));
+        print_err("error: the report is not known to be complete");
+        return Ok(ExitCode::from(EXIT_INCOMPLETE));
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -78,13 +78,13 @@ pub(crate) async fn run(args: &UsageArgs) -> anyhow::Result<ExitCode> {
 /// Returns all pages as one.
 async fn fetch(args: &UsageArgs) -> anyhow::Result<UsagePage> {
     let mut node = args.node.client()?;
-    let mut ask = async |cursor: Option<String>| {
-        let page: Option<UsagePage> = node.ask_if_known(&path(args, cursor.as_deref())).await?;
+    let mut fetch_page = async |cursor: Option<String>| {
+        let page: Option<UsagePage> = node.get_if_supported(&path(args, cursor.as_deref())).await?;
         page.ok_or_else(|| unsupported("usage reports"))
     };
-    let mut all = ask(None).await?;
+    let mut all = fetch_page(None).await?;
     while all.next.is_some() {
-        let page = ask(all.next.take()).await?;
+        let page = fetch_page(all.next.take()).await?;
         all.usage.extend(page.usage);
         all.warnings.extend(page.warnings);
         (all.next, all.complete) = (page.next, all.complete && page.complete);
@@ -121,14 +121,14 @@ fn json_lines(rows: &[UsageRow], is_first: bool, is_last: bool) -> serde_json::R
 fn as_table(rows: &[UsageRow], units: &Units) -> String {
     let mut table = table(["CLIENT", "TIER", "USED", "LIMIT", "PERIOD", "FROM"]);
     for row in rows {
-        let [used, limit] = [row.used, row.limit].map(|hits| units.number(&row.rule, &row.period, hits));
+        let [used, limit] = [row.used, row.limit].map(|hits| units.format_number(&row.rule, &row.period, hits));
         let tier = row.tier.as_deref().unwrap_or("-");
         // A reported period without a window has no limit.
         let limit = if row.limit == 0 { "-" } else { limit.as_str() };
         let cells = [&*row.client, tier, &used, limit, &row.period, &row.window_start];
-        table.add_row(cells.map(|cell| plain(cell).into_owned()));
+        table.add_row(cells.map(|cell| sanitize(cell).into_owned()));
     }
-    text(&table)
+    table_text(&table)
 }
 
 fn csv_line(row: &UsageRow) -> String {
@@ -147,7 +147,7 @@ fn csv_line(row: &UsageRow) -> String {
 
 /// Quotes `text` as RFC 4180 requires. A leading apostrophe keeps spreadsheets from running it as a formula.
 fn csv_field(text: &str) -> Cow<'_, str> {
-    let text = plain(text);
+    let text = sanitize(text);
     let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']);
     // Spreadsheets in many locales split at semicolons.
     if !is_formula && !text.contains([',', ';', '"']) {

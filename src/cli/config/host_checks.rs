@@ -9,30 +9,30 @@ use std::time::SystemTime;
 
 use weir_config::ConfigError;
 
-use super::load::Loaded;
+use super::load::LoadedConfig;
 
 /// What there is to say of it, at the settings that name it.
-pub(crate) struct Inspection {
+pub(crate) struct HostCheck {
     /// For these no node starts.
-    pub(crate) faults: Vec<ConfigError>,
+    pub(crate) errors: Vec<ConfigError>,
     /// What else an operator should know.
-    pub(crate) notes: Vec<ConfigError>,
+    pub(crate) warnings: Vec<ConfigError>,
 }
 
-impl Inspection {
+impl HostCheck {
     /// Reads the files that `loaded` names, and looks at its addresses; blocks.
-    pub(crate) fn of(loaded: &Loaded) -> Self {
-        let findings = weir_gateway::inspect(&loaded.config, SystemTime::now());
+    pub(crate) fn run(loaded: &LoadedConfig) -> Self {
+        let findings = weir_gateway::preflight_check(&loaded.config, SystemTime::now());
         let (faults, notes): (Vec<_>, Vec<_>) = findings.into_iter().partition(|finding| finding.is_fault);
-        let place = |finding: weir_proxy::FileFinding| ConfigError {
+        let to_error = |finding: weir_proxy::FileFinding| ConfigError {
             origin: loaded.layer.origin_of(&finding.key),
             key: finding.key,
             problem: finding.problem,
             remedy: finding.remedy.to_owned(),
         };
         Self {
-            faults: faults.into_iter().map(place).collect(),
-            notes: notes.into_iter().map(place).collect(),
+            errors: faults.into_iter().map(to_error).collect(),
+            warnings: notes.into_iter().map(to_error).collect(),
         }
     }
 }

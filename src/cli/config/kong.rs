@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use weir_config::ConfigErrors;
-use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, Policies, Source, convert_all, export};
+use weir_kong::{Conversion, KONG_FILE_BYTES_MAX, PolicyMapping, KongFile, convert_all, export};
 
-use super::text_file::{error, read_foreign_text};
+use super::text_file::{error, read_text_lenient};
 
 /// Most files of one folder: decK's users have one for each team.
 const FILES_MAX: usize = 200;
@@ -14,8 +14,8 @@ const FILES_MAX: usize = 200;
 ///
 /// # Errors
 /// When one cannot be read, or everything that is wrong with them.
-pub(crate) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Conversion, ConfigErrors> {
-    convert_all(&sources(paths)?, policies, &variable)
+pub(crate) fn read_kong(paths: &[PathBuf], policies: PolicyMapping) -> Result<Conversion, ConfigErrors> {
+    convert_all(&read_sources(paths)?, policies, &env_variable)
 }
 
 /// Like `read_kong`, for a configuration file that refers to secrets instead of containing them.
@@ -23,19 +23,19 @@ pub(crate) fn read_kong(paths: &[PathBuf], policies: Policies) -> Result<Convers
 /// # Errors
 /// The same.
 pub(crate) fn export_kong(paths: &[PathBuf]) -> Result<Conversion, ConfigErrors> {
-    export(&sources(paths)?, &variable)
+    export(&read_sources(paths)?, &env_variable)
 }
 
-fn variable(name: &str) -> Option<String> {
+fn env_variable(name: &str) -> Option<String> {
     std::env::var(name).ok()
 }
 
-fn sources(paths: &[PathBuf]) -> Result<Vec<Source>, ConfigErrors> {
+fn read_sources(paths: &[PathBuf]) -> Result<Vec<KongFile>, ConfigErrors> {
     let mut sources = Vec::new();
     for path in paths {
         for file in files(path)? {
-            let (name, text) = read_foreign_text(&file, KONG_FILE_BYTES_MAX)?;
-            sources.push(Source { name, text });
+            let (name, text) = read_text_lenient(&file, KONG_FILE_BYTES_MAX)?;
+            sources.push(KongFile { name, text });
         }
     }
     Ok(sources)

@@ -7,19 +7,19 @@ use weir_config::{
     ArgumentValues, CONSUMERS_FILE_BYTES_MAX, Config, ConfigError, ConfigErrors, FILE_BYTES_MAX, Layer,
     Origin, arguments,
 };
-use weir_kong::{Policies, Summary};
+use weir_kong::{PolicyMapping, Summary};
 use weir_ratelimit_service::standalone::Environment;
 
 use super::kong::read_kong;
-use super::text_file::{error, read_text, whole_file};
+use super::text_file::{error, read_text, file_origin};
 use super::unknown_variables::UnknownVariables;
-use crate::args::ratelimit::{ADMIN, UNSUPPORTED};
+use crate::args::ratelimit::{ADMIN_ADDRESS, UNSUPPORTED_FLAGS};
 use crate::args::{RatelimitArgs, RunArgs};
-use crate::environment::{surroundings, variable_value};
+use crate::environment::{host_info, variable_value};
 
 /// A validated configuration with its sources.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     /// The effective configuration.
     pub config: Config,
     /// The settings before validation, each with its origin.
@@ -35,18 +35,18 @@ impl RunArgs {
     ///
     /// # Errors
     /// A file cannot be read, or settings are invalid. All errors are returned together.
-    pub fn load(&self) -> Result<Loaded, ConfigErrors> {
+    pub fn load(&self) -> Result<LoadedConfig, ConfigErrors> {
         self.load_again(&AtomicBool::new(false))
     }
 
     /// Like [`Self::load`], for a process that loads repeatedly. Once the `--config` file has had settings, which
     /// `had_settings` records, an empty file is an error: a failed write would otherwise remove all access rules.
-    pub(crate) fn load_again(&self, had_settings: &AtomicBool) -> Result<Loaded, ConfigErrors> {
+    pub(crate) fn load_again(&self, had_settings: &AtomicBool) -> Result<LoadedConfig, ConfigErrors> {
         self.load_with(had_settings, |_| false)
     }
 
     /// Like [`Self::load`], but unavailable secrets are warnings. The result must not serve requests.
-    pub(crate) fn load_for_another_host(&self) -> Result<Loaded, ConfigErrors> {
+    pub(crate) fn load_for_another_host(&self) -> Result<LoadedConfig, ConfigErrors> {
         self.load_with(&AtomicBool::new(false), |_| true)
     }
 
@@ -54,7 +54,7 @@ impl RunArgs {
         &self,
         had_settings: &AtomicBool,
         is_unused: fn(&str) -> bool,
-    ) -> Result<Loaded, ConfigErrors> {
+    ) -> Result<LoadedConfig, ConfigErrors> {
         let mut upper = self.checked_layer();
         let (mut findings, mut summary) = (Vec::new(), None);
         // Only these files can refer to secrets. Kong files have their own syntax.
@@ -69,7 +69,7 @@ impl RunArgs {
                 return Err(error(&name, "the file is empty", remedy));
             } else {
                 upper.warn(
-                    whole_file(&name),
+                    file_origin(&name),
                     "the file is empty",
                     "add settings, or remove --config",
                 );
@@ -82,8 +82,8 @@ impl RunArgs {
         }
         if let Some(path) = &self.kong {
             let policies = match self.given("--sync-mode").as_slice() {
-                [] => Policies::Followed,
-                _ => Policies::Replaced,
+                [] => PolicyMapping::Followed,
+                _ => PolicyMapping::Replaced,
             };
             let conversion = read_kong(std::slice::from_ref(path), policies)?;
             upper = upper.over(conversion.layer);
@@ -96,9 +96,9 @@ impl RunArgs {
             own_files.push(name);
         }
         let own_files = Vec::from_iter(own_files.iter().map(String::as_str));
-        upper.expand_secrets(&own_files, crate::environment::SOURCES, is_unused);
-        Ok(Loaded {
-            config: Config::resolve(&upper, &surroundings())?,
+        upper.expand_secrets(&own_files, crate::environment::SECRET_SOURCES, is_unused);
+        Ok(LoadedConfig {
+            config: Config::resolve(&upper, &host_info())?,
             layer: upper,
             findings,
             summary,
@@ -109,8 +109,8 @@ impl RunArgs {
     pub(crate) fn checked_layer(&self) -> Layer {
         let mut layer = self.layer();
         self.add_secret_files(&mut layer);
-        for (name, meant) in UnknownVariables::of_process().misspelt {
-            let remedy = format!("did you mean `{meant}`?");
+        for (name, suggestion) in UnknownVariables::of_process().misspelt {
+            let remedy = format!("did you mean `{suggestion}`?");
             layer.refuse(
                 Origin::Variable(name.into()),
                 "unknown environment variable",
@@ -124,7 +124,7 @@ impl RunArgs {
     fn layer(&self) -> Layer {
         let mut layer = Layer::default();
         let arguments = arguments().iter();
-        // `--upstream` creates a whole section, which `add_traffic` handles.
+        // `--upstream` creates a whole section, which `add_rule_and_upstream` handles.
         for argument in arguments.filter(|argument| argument.path != ["upstreams"]) {
             let values = match argument.flag {
                 Some(flag) => self.given(flag),
@@ -136,12 +136,12 @@ impl RunArgs {
                 (_, [value, ..]) => layer.set(&argument.path, argument.origin(), value),
             }
         }
-        self.add_traffic(&mut layer);
+        self.add_rule_and_upstream(&mut layer);
         layer
     }
 
     /// Adds the rule and the upstream that flags define. These flags conflict with a Kong file.
-    fn add_traffic(&self, layer: &mut Layer) {
+    fn add_rule_and_upstream(&self, layer: &mut Layer) {
         let [windows, targets, count_by, rate, burst, concurrent] = [
             ("--limit", "WEIR_LIMIT"),
             ("--upstream", "WEIR_UPSTREAM"),
@@ -183,7 +183,7 @@ impl RunArgs {
             .into_iter()
             .find(|(_, values)| !values.is_empty());
         if let Some((origin, _)) = limit {
-            layer.set_rule_with((origin.clone(), &rejoined(windows.1.clone())), &keys);
+            layer.set_rule_with((origin.clone(), &rejoin_limits(windows.1.clone())), &keys);
         } else if !count_by.1.is_empty() {
             layer.refuse(
                 count_by.0,
@@ -198,13 +198,13 @@ impl RunArgs {
 }
 
 /// Rejoins limits that were split at a thousands separator, as in `1,000/hour`.
-fn rejoined(limits: Vec<String>) -> Vec<String> {
+fn rejoin_limits(limits: Vec<String>) -> Vec<String> {
     let mut whole: Vec<String> = Vec::new();
     for limit in limits {
         match whole.last_mut() {
-            Some(begun) if !begun.is_empty() && begun.bytes().all(|b| b.is_ascii_digit() || b == b',') => {
-                begun.push(',');
-                begun.push_str(&limit);
+            Some(prefix) if !prefix.is_empty() && prefix.bytes().all(|b| b.is_ascii_digit() || b == b',') => {
+                prefix.push(',');
+                prefix.push_str(&limit);
             }
             _ => whole.push(limit),
         }
@@ -219,7 +219,7 @@ impl RatelimitArgs {
     /// Returns the configuration of a node without listeners and rules.
     pub(crate) fn load(&self, environment: &Environment) -> Result<Config, ConfigErrors> {
         let mut layer = self.run.checked_layer();
-        for flag in UNSUPPORTED {
+        for flag in UNSUPPORTED_FLAGS {
             if !self.run.given(&format!("--{flag}")).is_empty() {
                 let origin = Origin::Object(format!("--{flag}").into());
                 layer.refuse(
@@ -229,12 +229,12 @@ impl RatelimitArgs {
                 );
             }
         }
-        let surroundings = surroundings();
+        let surroundings = host_info();
         let workers = surroundings.processors.unwrap_or(1).min(WORKERS_MAX).to_string();
         let mut defaults = Layer::default();
         defaults.set_list(&["listen"], &Origin::Nowhere, &[]);
         for (path, value) in [
-            (["admin", "listen"], ADMIN),
+            (["admin", "listen"], ADMIN_ADDRESS),
             (["ratelimit", "insecure"], "true"),
             (["cluster", "insecure_gossip"], "true"),
             (["proxy", "workers"], &workers),

@@ -14,6 +14,6 @@ mod secrets;
 pub(crate) mod text_file;
 mod unknown_variables;
 
-pub use self::load::Loaded;
+pub use self::load::LoadedConfig;
 pub use self::text_file::read_text;
 pub use self::unknown_variables::UnknownVariables;

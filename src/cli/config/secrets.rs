@@ -5,7 +5,7 @@ use std::path::Path;
 use weir_config::{Argument, Layer, Origin, arguments};
 
 use crate::args::RunArgs;
-use crate::environment::SOURCES;
+use crate::environment::SECRET_SOURCES;
 
 /// Returns each secret setting with the variable that names its file, as Docker images do.
 pub(crate) fn file_variables() -> impl Iterator<Item = (&'static Argument, String)> {
@@ -26,13 +26,13 @@ impl RunArgs {
             let is_setting = arguments().iter().any(|other| other.variable == file_variable);
             match (value.as_deref(), std::env::var(&file_variable).ok().as_deref()) {
                 (Some(""), None | Some("")) => {
-                    layer.warn(argument.origin(), EMPTY, "set a value, or unset it");
+                    layer.warn(argument.origin(), EMPTY_WARNING, "set a value, or unset it");
                 }
-                (None, Some("")) => layer.warn(origin, EMPTY, "set a path, or unset it"),
+                (None, Some("")) => layer.warn(origin, EMPTY_WARNING, "set a path, or unset it"),
                 (_, None | Some("")) => {}
                 _ if is_setting => {}
                 (None | Some(""), Some(path)) => {
-                    layer.set_from_file(&argument.path, origin, Path::new(path), SOURCES);
+                    layer.set_from_file(&argument.path, origin, Path::new(path), SECRET_SOURCES);
                 }
                 (Some(_), Some(_)) => {
                     let problem = format!("cannot be combined with {}", argument.origin());
@@ -51,4 +51,4 @@ impl RunArgs {
     }
 }
 
-const EMPTY: &str = "is empty, so it sets no secret";
+const EMPTY_WARNING: &str = "is empty, so it sets no secret";

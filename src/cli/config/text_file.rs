@@ -15,30 +15,30 @@ pub fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Conf
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
     let problem = "the file is not valid UTF-8 or UTF-16 text";
-    let text = decoded(&bytes).ok_or_else(|| error(&name, problem, "save it as UTF-8"))?;
+    let text = decode(&bytes).ok_or_else(|| error(&name, problem, "save it as UTF-8"))?;
     Ok((name, text))
 }
 
 /// The same, of a file that other programs have written: what is neither is in the code page of western Windows, of which
 /// Latin-1 is a part.
-pub(crate) fn read_foreign_text(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
+pub(crate) fn read_text_lenient(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     let name = path.display().to_string();
     let bytes = read(&name, File::open(path), bytes_max)?;
-    Ok((name, decoded_leniently(&bytes)))
+    Ok((name, decode_lenient(&bytes)))
 }
 
 /// The same, where `-` is standard input.
 #[cfg(feature = "kubernetes")]
-pub(crate) fn read_foreign_input(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
+pub(crate) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> Result<(String, String), ConfigErrors> {
     if path != "-" {
-        return read_foreign_text(path, bytes_max);
+        return read_text_lenient(path, bytes_max);
     }
     let bytes = read("stdin", Ok(io::stdin()), bytes_max)?;
-    Ok(("stdin".to_owned(), decoded_leniently(&bytes)))
+    Ok(("stdin".to_owned(), decode_lenient(&bytes)))
 }
 
-fn decoded_leniently(bytes: &[u8]) -> String {
-    decoded(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
+fn decode_lenient(bytes: &[u8]) -> String {
+    decode(bytes).unwrap_or_else(|| WINDOWS_1252.decode_without_bom_handling(bytes).0.into_owned())
 }
 
 /// One byte above the bound tells a file that is too large from one that just fits.
@@ -52,17 +52,17 @@ fn read(name: &str, source: io::Result<impl io::Read>, bytes_max: usize) -> Resu
 }
 
 /// By the mark that editors put before a text, or else by the zeros that every second byte of plain letters is in UTF-16.
-fn decoded(bytes: &[u8]) -> Option<String> {
-    let (encoding, mark): (&'static Encoding, usize) = Encoding::for_bom(bytes).unwrap_or(match bytes {
+fn decode(bytes: &[u8]) -> Option<String> {
+    let (encoding, bom_bytes): (&'static Encoding, usize) = Encoding::for_bom(bytes).unwrap_or(match bytes {
         [0, first, ..] if *first != 0 => (UTF_16BE, 0),
         [first, 0, ..] if *first != 0 => (UTF_16LE, 0),
         _ => (UTF_8, 0),
     });
-    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes.get(mark..)?);
+    let text = encoding.decode_without_bom_handling_and_without_replacement(bytes.get(bom_bytes..)?);
     text.map(std::borrow::Cow::into_owned)
 }
 
-pub(crate) fn whole_file(name: &str) -> Origin {
+pub(crate) fn file_origin(name: &str) -> Origin {
     Origin::File {
         file: name.into(),
         line: 0,
@@ -72,7 +72,7 @@ pub(crate) fn whole_file(name: &str) -> Origin {
 
 pub(crate) fn error(name: &str, problem: impl Into<String>, remedy: &str) -> ConfigErrors {
     ConfigErrors::from(ConfigError {
-        origin: whole_file(name),
+        origin: file_origin(name),
         key: String::new(),
         problem: problem.into(),
         remedy: remedy.to_owned(),
@@ -88,7 +88,7 @@ mod tests {
         let text = "a: caf\u{e9}\r\n";
         let utf16 =
             |to_bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(to_bytes).collect::<Vec<u8>>();
-        let with_mark = |mark: &[u8], bytes: Vec<u8>| [mark, &bytes].concat();
+        let with_mark = |bom_bytes: &[u8], bytes: Vec<u8>| [bom_bytes, &bytes].concat();
         for (bytes, is_plain) in [
             (text.as_bytes().to_vec(), true),
             (with_mark(b"\xef\xbb\xbf", text.as_bytes().to_vec()), true),
@@ -99,7 +99,7 @@ mod tests {
         ] {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(file.path(), &bytes).unwrap();
-            assert_eq!(read_foreign_text(file.path(), 99).unwrap().1, text, "{bytes:?}");
+            assert_eq!(read_text_lenient(file.path(), 99).unwrap().1, text, "{bytes:?}");
             let own = read_text(file.path(), 99);
             assert_eq!(own.is_ok(), is_plain, "{bytes:?}");
         }

@@ -23,29 +23,29 @@ impl UnknownVariables {
     /// Those of the environment of this process.
     #[must_use]
     pub fn of_process() -> Self {
-        Self::among(std::env::vars_os())
+        Self::from_vars(std::env::vars_os())
     }
 
     /// Empty ones count as not set.
-    fn among(variables: impl Iterator<Item = (OsString, OsString)>) -> Self {
-        let known = known();
+    fn from_vars(variables: impl Iterator<Item = (OsString, OsString)>) -> Self {
+        let known = known_names();
         let mut unknown = Self::default();
         for (name, value) in variables {
             let (Ok(name), false) = (name.into_string(), value.is_empty()) else {
                 continue;
             };
-            let Some(word) = name.strip_prefix(PREFIX) else {
+            let Some(suffix) = name.strip_prefix(PREFIX) else {
                 continue;
             };
-            if known.contains(word) || is_service_link(word, &value.to_string_lossy()) {
+            if known.contains(suffix) || is_service_link(suffix, &value.to_string_lossy()) {
                 continue;
             }
             // Without the prefix, which would make all of them alike.
-            let words: Vec<String> = known.iter().map(|word| word.to_lowercase()).collect();
-            match nearest(word, words.iter().map(String::as_str)) {
-                Some(meant) => {
-                    let meant = format!("{PREFIX}{}", meant.to_uppercase());
-                    unknown.misspelt.push((name, meant));
+            let words: Vec<String> = known.iter().map(|suffix| suffix.to_lowercase()).collect();
+            match nearest(suffix, words.iter().map(String::as_str)) {
+                Some(suggestion) => {
+                    let suggestion = format!("{PREFIX}{}", suggestion.to_uppercase());
+                    unknown.misspelt.push((name, suggestion));
                 }
                 None => unknown.strange.push(name),
             }
@@ -57,7 +57,7 @@ impl UnknownVariables {
 }
 
 /// What follows the prefix in each variable that some command reads.
-fn known() -> BTreeSet<String> {
+fn known_names() -> BTreeSet<String> {
     fn add(command: &Command, names: &mut BTreeSet<String>) {
         let variables = command.get_arguments().filter_map(|arg| arg.get_env()?.to_str());
         names.extend(variables.map(str::to_owned));
@@ -73,8 +73,8 @@ fn known() -> BTreeSet<String> {
 /// Whether Kubernetes made it for a Service called `weir`, or `weir-` and more: `WEIR_SERVICE_HOST`,
 /// `WEIR_PORT=tcp://10.0.0.1:80`, `WEIR_ADMIN_PORT_8001_TCP_ADDR`, and so on for each Service of the namespace. `word` is
 /// what follows `WEIR_`.
-fn is_service_link(word: &str, value: &str) -> bool {
-    let parts: Vec<&str> = word.split('_').collect();
+fn is_service_link(suffix: &str, value: &str) -> bool {
+    let parts: Vec<&str> = suffix.split('_').collect();
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_protocol = |part: &str| matches!(part, "TCP" | "UDP" | "SCTP");
     match parts.as_slice() {
@@ -97,7 +97,7 @@ mod tests {
 
     fn among(variables: &[(&str, &str)]) -> UnknownVariables {
         let variables = variables.iter().map(|(name, value)| (name.into(), value.into()));
-        UnknownVariables::among(variables)
+        UnknownVariables::from_vars(variables)
     }
 
     #[test]
@@ -116,7 +116,7 @@ mod tests {
             ("WEIR_ADMIN_TOKN", "WEIR_ADMIN_TOKEN"),
             ("WEIR_LISTENS", "WEIR_LISTEN"),
         ];
-        let misspelt = misspelt.map(|(name, meant)| (name.to_owned(), meant.to_owned()));
+        let misspelt = misspelt.map(|(name, suggestion)| (name.to_owned(), suggestion.to_owned()));
         assert_eq!(unknown.misspelt, misspelt);
         assert_eq!(unknown.strange, ["WEIR_BIN", "WEIR_HOME"]);
     }

@@ -59,20 +59,20 @@ fn read(path: &Path) -> io::Result<String> {
 
 /// Watches the key file `path` and puts a changed ring in force. A file that cannot be read or parsed
 /// changes nothing, and the log says why, once per fault.
-pub(crate) async fn follow(
+pub(crate) async fn watch_file(
     path: PathBuf,
     cluster_id: String,
-    mut ring: Keyring,
+    mut keyring: Keyring,
     envelope: Arc<ArcSwap<Envelope>>,
 ) {
-    let mut fault = None;
+    let mut last_error = None;
     let mut interval = tokio::time::interval(POLL_INTERVAL);
     loop {
         interval.tick().await;
         match reread(&path).await {
             Ok(new) => {
-                fault = None;
-                if new != ring {
+                last_error = None;
+                if new != keyring {
                     let next = Envelope::sealed(&new, &cluster_id);
                     info!(
                         keys = new.keys().len(),
@@ -80,13 +80,13 @@ pub(crate) async fn follow(
                         "gossip keyring reloaded"
                     );
                     envelope.store(Arc::new(next));
-                    ring = new;
+                    keyring = new;
                 }
             }
             Err(error) => {
-                if fault.as_ref() != Some(&error) {
+                if last_error.as_ref() != Some(&error) {
                     warn!(path = %path.display(), %error, "failed to reload the gossip keyring; keeping the current keys");
-                    fault = Some(error);
+                    last_error = Some(error);
                 }
             }
         }

@@ -31,26 +31,26 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 
 use super::keyring::{GossipKey, Keyring};
-use super::nonce::{NONCE_BYTES, Stamp};
+use super::nonce::{NONCE_BYTES, DatagramId};
 
-const VERSION_OPEN: u8 = 0;
-const VERSION_SEALED: u8 = 1;
+const VERSION_PLAIN: u8 = 0;
+const VERSION_ENCRYPTED: u8 = 1;
 const KEY_ID_BYTES: usize = 4;
 const TAG_BYTES: usize = 16;
 const CLUSTER_TAG_BYTES: usize = 8;
-const SEALED_HEADER_BYTES: usize = 1 + KEY_ID_BYTES + NONCE_BYTES;
-const OPEN_HEADER_BYTES: usize = 1 + CLUSTER_TAG_BYTES;
+const AEAD_HEADER_BYTES: usize = 1 + KEY_ID_BYTES + NONCE_BYTES;
+const PLAIN_HEADER_BYTES: usize = 1 + CLUSTER_TAG_BYTES;
 
 /// Seals and opens the datagrams of one cluster.
 pub struct Envelope(Protection);
 
 enum Protection {
-    Open { cluster: [u8; CLUSTER_TAG_BYTES] },
+    Plain { cluster: [u8; CLUSTER_TAG_BYTES] },
     // Never empty: a keyring has at least one key. The first seals.
-    Sealed(Vec<SealingKey>),
+    Encrypted(Vec<AeadKey>),
 }
 
-struct SealingKey {
+struct AeadKey {
     id: [u8; KEY_ID_BYTES],
     key: chacha20::Key,
     associated_data: Box<[u8]>,
@@ -59,34 +59,34 @@ struct SealingKey {
 impl Envelope {
     /// What sealing adds to a plaintext at most, in bytes. Open envelopes add less; the difference is
     /// not used, so that a cluster sends the same datagrams with and without keys.
-    pub const OVERHEAD_BYTES: usize = SEALED_HEADER_BYTES + TAG_BYTES;
+    pub const OVERHEAD_BYTES: usize = AEAD_HEADER_BYTES + TAG_BYTES;
 
     /// Envelopes under `keyring` for the cluster `cluster_id`.
     #[must_use]
     pub fn sealed(keyring: &Keyring, cluster_id: &str) -> Self {
-        let derive = |key| SealingKey::derive(key, cluster_id);
-        Self(Protection::Sealed(keyring.keys().iter().map(derive).collect()))
+        let derive = |key| AeadKey::derive(key, cluster_id);
+        Self(Protection::Encrypted(keyring.keys().iter().map(derive).collect()))
     }
 
     /// Envelopes that anybody can open and forge, for the cluster `cluster_id`.
     #[must_use]
     pub fn open_to_all(cluster_id: &str) -> Self {
         let cluster = leading_bytes(&hash(b"weir open gossip v0", &[], cluster_id));
-        Self(Protection::Open { cluster })
+        Self(Protection::Plain { cluster })
     }
 
     /// Whether a key protects these envelopes.
     #[must_use]
     pub fn is_sealed(&self) -> bool {
-        matches!(self.0, Protection::Sealed(_))
+        matches!(self.0, Protection::Encrypted(_))
     }
 
     /// The id of the key that seals, in hex: derived from the key, and gives nothing of it away.
     #[must_use]
     pub fn key_id(&self) -> Option<String> {
         match &self.0 {
-            Protection::Open { .. } => None,
-            Protection::Sealed(keys) => keys.first().map(|key| hex(&key.id)),
+            Protection::Plain { .. } => None,
+            Protection::Encrypted(keys) => keys.first().map(|key| hex(&key.id)),
         }
     }
 
@@ -94,8 +94,8 @@ impl Envelope {
     #[must_use]
     pub fn key_count(&self) -> usize {
         match &self.0 {
-            Protection::Open { .. } => 0,
-            Protection::Sealed(keys) => keys.len(),
+            Protection::Plain { .. } => 0,
+            Protection::Encrypted(keys) => keys.len(),
         }
     }
 
@@ -107,26 +107,26 @@ impl Envelope {
         if self.is_sealed() {
             rng.fill_bytes(&mut nonce);
         }
-        self.seal_with(&nonce, parts, out);
+        self.encrypt_with(&nonce, parts, out);
     }
 
     /// As [`Envelope::seal`], with a number that no other datagram may have. An open envelope has no place for it.
-    pub(crate) fn seal_numbered(&self, stamp: Stamp, parts: &[&[u8]], out: &mut Vec<u8>) {
-        self.seal_with(&stamp.to_nonce(), parts, out);
+    pub(crate) fn encrypt_sequenced(&self, stamp: DatagramId, parts: &[&[u8]], out: &mut Vec<u8>) {
+        self.encrypt_with(&stamp.to_nonce(), parts, out);
     }
 
-    fn seal_with(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
+    fn encrypt_with(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
         out.clear();
         match &self.0 {
-            Protection::Open { cluster } => {
-                out.push(VERSION_OPEN);
+            Protection::Plain { cluster } => {
+                out.push(VERSION_PLAIN);
                 out.extend_from_slice(cluster);
                 parts.iter().for_each(|part| out.extend_from_slice(part));
             }
-            Protection::Sealed(keys) => keys
+            Protection::Encrypted(keys) => keys
                 .first()
                 .expect("a keyring has at least one key")
-                .seal(nonce, parts, out),
+                .encrypt(nonce, parts, out),
         }
     }
 
@@ -134,15 +134,15 @@ impl Envelope {
     ///
     /// # Errors
     /// The same.
-    pub(crate) fn open_numbered<'a>(
+    pub(crate) fn decrypt_sequenced<'a>(
         &self,
         datagram: &'a mut [u8],
-    ) -> Result<(Option<Stamp>, &'a mut [u8]), OpenError> {
-        let nonce = datagram.get(1 + KEY_ID_BYTES..SEALED_HEADER_BYTES);
+    ) -> Result<(Option<DatagramId>, &'a mut [u8]), DecryptError> {
+        let nonce = datagram.get(1 + KEY_ID_BYTES..AEAD_HEADER_BYTES);
         let nonce = nonce
             .filter(|_| self.is_sealed())
             .and_then(|nonce| nonce.try_into().ok());
-        let stamp = nonce.and_then(Stamp::from_nonce);
+        let stamp = nonce.and_then(DatagramId::from_nonce);
         Ok((stamp, self.open(datagram)?))
     }
 
@@ -150,43 +150,43 @@ impl Envelope {
     ///
     /// # Errors
     /// Why it is to be dropped. Its bytes may have been overwritten.
-    pub fn open<'a>(&self, datagram: &'a mut [u8]) -> Result<&'a mut [u8], OpenError> {
-        let version = *datagram.first().ok_or(OpenError::TooShort)?;
+    pub fn open<'a>(&self, datagram: &'a mut [u8]) -> Result<&'a mut [u8], DecryptError> {
+        let version = *datagram.first().ok_or(DecryptError::TooShort)?;
         match (&self.0, version) {
-            (Protection::Open { cluster }, VERSION_OPEN) => {
+            (Protection::Plain { cluster }, VERSION_PLAIN) => {
                 let (header, plaintext) = datagram
-                    .split_at_mut_checked(OPEN_HEADER_BYTES)
-                    .ok_or(OpenError::TooShort)?;
-                let claimed = header.get(1..).ok_or(OpenError::TooShort)?;
+                    .split_at_mut_checked(PLAIN_HEADER_BYTES)
+                    .ok_or(DecryptError::TooShort)?;
+                let claimed = header.get(1..).ok_or(DecryptError::TooShort)?;
                 if claimed != cluster {
-                    return Err(OpenError::WrongCluster);
+                    return Err(DecryptError::WrongCluster);
                 }
                 Ok(plaintext)
             }
-            (Protection::Sealed(keys), VERSION_SEALED) => {
+            (Protection::Encrypted(keys), VERSION_ENCRYPTED) => {
                 let (header, sealed) = datagram
-                    .split_at_mut_checked(SEALED_HEADER_BYTES)
-                    .ok_or(OpenError::TooShort)?;
-                let (_, header) = header.split_first().ok_or(OpenError::TooShort)?;
-                let (id, nonce) = header.split_at_checked(KEY_ID_BYTES).ok_or(OpenError::TooShort)?;
+                    .split_at_mut_checked(AEAD_HEADER_BYTES)
+                    .ok_or(DecryptError::TooShort)?;
+                let (_, header) = header.split_first().ok_or(DecryptError::TooShort)?;
+                let (id, nonce) = header.split_at_checked(KEY_ID_BYTES).ok_or(DecryptError::TooShort)?;
                 let key = keys
                     .iter()
                     .find(|key| key.id == id)
-                    .ok_or(OpenError::UnknownKey)?;
-                key.open(nonce, sealed)
+                    .ok_or(DecryptError::UnknownKey)?;
+                key.decrypt(nonce, sealed)
             }
-            (Protection::Open { .. }, VERSION_SEALED) | (Protection::Sealed(_), VERSION_OPEN) => {
-                Err(OpenError::ProtectionMismatch)
+            (Protection::Plain { .. }, VERSION_ENCRYPTED) | (Protection::Encrypted(_), VERSION_PLAIN) => {
+                Err(DecryptError::ProtectionMismatch)
             }
-            (_, version) => Err(OpenError::UnknownVersion(version)),
+            (_, version) => Err(DecryptError::UnknownVersion(version)),
         }
     }
 }
 
-impl SealingKey {
+impl AeadKey {
     fn derive(key: &GossipKey, cluster_id: &str) -> Self {
         let id: [u8; KEY_ID_BYTES] = leading_bytes(&hash(b"weir gossip key id v1", key.as_bytes(), ""));
-        let mut associated_data = vec![VERSION_SEALED];
+        let mut associated_data = vec![VERSION_ENCRYPTED];
         associated_data.extend_from_slice(&id);
         associated_data.extend_from_slice(cluster_id.as_bytes());
         Self {
@@ -196,12 +196,12 @@ impl SealingKey {
         }
     }
 
-    fn seal(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
-        out.push(VERSION_SEALED);
+    fn encrypt(&self, nonce: &[u8; NONCE_BYTES], parts: &[&[u8]], out: &mut Vec<u8>) {
+        out.push(VERSION_ENCRYPTED);
         out.extend_from_slice(&self.id);
         out.extend_from_slice(nonce);
         parts.iter().for_each(|part| out.extend_from_slice(part));
-        let (_, plaintext) = out.split_at_mut(SEALED_HEADER_BYTES);
+        let (_, plaintext) = out.split_at_mut(AEAD_HEADER_BYTES);
         let (message_key, message_nonce) = self.message_key(nonce);
         let tag = message_key
             .seal_in_place_separate_tag(message_nonce, Aad::from(&self.associated_data), plaintext)
@@ -209,15 +209,15 @@ impl SealingKey {
         out.extend_from_slice(tag.as_ref());
     }
 
-    fn open<'a>(&self, nonce: &[u8], sealed: &'a mut [u8]) -> Result<&'a mut [u8], OpenError> {
-        let nonce: &[u8; NONCE_BYTES] = nonce.try_into().map_err(|_| OpenError::TooShort)?;
+    fn decrypt<'a>(&self, nonce: &[u8], sealed: &'a mut [u8]) -> Result<&'a mut [u8], DecryptError> {
+        let nonce: &[u8; NONCE_BYTES] = nonce.try_into().map_err(|_| DecryptError::TooShort)?;
         if sealed.len() < TAG_BYTES {
-            return Err(OpenError::TooShort);
+            return Err(DecryptError::TooShort);
         }
         let (message_key, message_nonce) = self.message_key(nonce);
         message_key
             .open_in_place(message_nonce, Aad::from(&self.associated_data), sealed)
-            .map_err(|_| OpenError::BadTag)
+            .map_err(|_| DecryptError::BadTag)
     }
 
     /// The extended-nonce step (draft-irtf-cfrg-xchacha-03, section 2.3): HChaCha20 of the first 16
@@ -252,7 +252,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Why a datagram was dropped before it was parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum OpenError {
+pub enum DecryptError {
     /// Shorter than the smallest envelope.
     #[error("datagram is too short for a gossip envelope")]
     TooShort,

@@ -6,16 +6,16 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use weir_config::Config;
-use weir_io::resolver::Guise;
+use weir_io::resolver::CacheBypassFlags;
 use weir_telemetry::log::info;
 
-use super::dns::Names;
-use super::scheduler::Question;
+use super::dns::PeerResolver;
+use super::scheduler::DnsQuery;
 
 /// Longest wait for the names of peers: where they come later, the default route decides.
-const NAMES_MAX: Duration = Duration::from_secs(1);
+const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Addresses that no host has (RFC 5737, RFC 3849): the way there is the default route.
-const ELSEWHERE: [IpAddr; 2] = [
+const PROBE_ADDRESSES: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
 ];
@@ -23,22 +23,22 @@ const ELSEWHERE: [IpAddr; 2] = [
 /// The address that peers are to be told where the configuration does not say: that of the interface through which the
 /// peers are reached, or else of the default route. `None` where gossip listens on one address, which is it, and where
 /// there is no route.
-pub async fn find_advertise(config: &Config) -> Option<SocketAddr> {
+pub async fn advertise_address(config: &Config) -> Option<SocketAddr> {
     let gossip = config.cluster.gossip;
     if config.cluster.advertise.is_some() || !gossip.ip().is_unspecified() {
         return None;
     }
-    let fits = |ip: &IpAddr| gossip.is_ipv6() || ip.is_ipv4();
-    let peers = timeout(NAMES_MAX, peers(config)).await.unwrap_or_default();
-    let elsewhere = ELSEWHERE.map(|ip| SocketAddr::new(ip, gossip.port()));
-    let mut sources = peers.into_iter().chain(elsewhere).filter_map(source_towards);
-    let ip = sources.find(fits)?;
+    let is_usable = |ip: &IpAddr| gossip.is_ipv6() || ip.is_ipv4();
+    let peers = timeout(DNS_TIMEOUT, peer_addresses(config)).await.unwrap_or_default();
+    let probes = PROBE_ADDRESSES.map(|ip| SocketAddr::new(ip, gossip.port()));
+    let mut sources = peers.into_iter().chain(probes).filter_map(source_ip_for);
+    let ip = sources.find(is_usable)?;
     info!(%ip, "advertising the address of the interface that routes to the peers");
     Some(SocketAddr::new(ip, gossip.port()))
 }
 
 /// The address from which this host sends to `peer`, as its routes say. Nothing is sent.
-pub(crate) fn source_towards(peer: SocketAddr) -> Option<IpAddr> {
+pub(crate) fn source_ip_for(peer: SocketAddr) -> Option<IpAddr> {
     let any: IpAddr = match peer {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -50,23 +50,23 @@ pub(crate) fn source_towards(peer: SocketAddr) -> Option<IpAddr> {
 }
 
 /// The addresses of the first place that has some.
-async fn peers(config: &Config) -> Vec<SocketAddr> {
+async fn peer_addresses(config: &Config) -> Vec<SocketAddr> {
     let all = || config.cluster.seeds.iter().chain(&config.cluster.dns);
     let addresses: Vec<_> = all().filter_map(|name| name.parse().ok()).collect();
     if !addresses.is_empty() {
         return addresses;
     }
-    let mut names = Names::new(&config.dns.servers);
+    let mut resolver = PeerResolver::new(&config.dns.servers);
     let mut lookups = JoinSet::new();
     for (index, name) in all().enumerate() {
-        lookups.spawn(names.look_up(Question {
+        lookups.spawn(resolver.look_up(DnsQuery {
             index,
             name: name.clone(),
             is_service: false,
-            known: Vec::new(),
-            guise: Guise::default(),
-            seeks_targets: false,
-            time: NAMES_MAX,
+            last_addresses: Vec::new(),
+            cache_flags: CacheBypassFlags::default(),
+            always_query_srv: false,
+            timeout: DNS_TIMEOUT,
         }));
     }
     while let Some(done) = lookups.join_next().await {

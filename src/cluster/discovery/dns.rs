@@ -8,13 +8,13 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use weir_io::resolver::{
-    NameServers, Patience, Resolver, Target, Targets, Unresolved, look_up, look_up_targets,
+    NameServers, RetryPolicy, Resolver, SrvTarget, SrvTargets, ResolveError, look_up, look_up_targets,
 };
 
-use super::scheduler::{ADDRESSES_MAX, Question};
+use super::scheduler::{ADDRESSES_MAX, DnsQuery};
 
 /// A lost datagram costs a start no more than this: pods have less time than the five seconds that resolvers take.
-const PATIENCE: Patience = Patience {
+const RETRY_POLICY: RetryPolicy = RetryPolicy {
     timeout: Duration::from_millis(500),
     attempts: 4,
 };
@@ -23,35 +23,35 @@ const SRV_GRACE: Duration = Duration::from_millis(100);
 
 /// Asks name servers.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct PeerResolver {
     servers: NameServers,
     /// The last SRV records of each configured name, which has one lookup at a time.
-    targets: HashMap<usize, Arc<Mutex<Vec<Target>>>>,
+    targets: HashMap<usize, Arc<Mutex<Vec<SrvTarget>>>>,
 }
 
 /// The result of a lookup.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Peers {
+pub(crate) struct ResolvedPeers {
     pub(crate) addresses: Vec<SocketAddr>,
     /// Set if a part of the lookup failed, so that peers may be missing.
-    pub(crate) failed: Option<String>,
+    pub(crate) partial_error: Option<String>,
 }
 
 #[cfg(test)]
-impl From<Vec<SocketAddr>> for Peers {
+impl From<Vec<SocketAddr>> for ResolvedPeers {
     fn from(addresses: Vec<SocketAddr>) -> Self {
         Self {
             addresses,
-            failed: None,
+            partial_error: None,
         }
     }
 }
 
-impl Names {
+impl PeerResolver {
     /// Asks `servers`, or the system's if there are none.
     pub(crate) fn new(servers: &[SocketAddr]) -> Self {
         Self {
-            servers: NameServers::new(servers, Some(PATIENCE)),
+            servers: NameServers::new(servers, Some(RETRY_POLICY)),
             targets: HashMap::new(),
         }
     }
@@ -59,34 +59,34 @@ impl Names {
     /// A lookup that can run by itself.
     pub(crate) fn look_up(
         &mut self,
-        question: Question,
-    ) -> impl Future<Output = (usize, Result<Peers, Unresolved>)> + Send + use<> {
-        let (index, time) = (question.index, question.time);
-        let resolver = self.servers.resolver_in(question.guise);
+        query: DnsQuery,
+    ) -> impl Future<Output = (usize, Result<ResolvedPeers, ResolveError>)> + Send + use<> {
+        let (index, limit) = (query.index, query.timeout);
+        let resolver = self.servers.resolver_with(query.cache_flags);
         let targets = Arc::clone(self.targets.entry(index).or_default());
         async move {
             let mut targets = targets.lock().await;
-            let answer = ask(&resolver, &question, &mut targets);
-            let answer = timeout(time, answer).await;
-            let late = || Err(Unresolved::Failed(format!("DNS query timed out after {time:?}")));
-            (index, answer.unwrap_or_else(|_| late()))
+            let result = resolve(&resolver, &query, &mut targets);
+            let result = timeout(limit, result).await;
+            let timed_out = || Err(ResolveError::Failed(format!("DNS query timed out after {limit:?}")));
+            (index, result.unwrap_or_else(|_| timed_out()))
         }
     }
 }
 
 /// The SRV records of a service and their ports, or else the A and AAAA records with the configured port.
-async fn ask(resolver: &Resolver, question: &Question, known: &mut Vec<Target>) -> Result<Peers, Unresolved> {
+async fn resolve(resolver: &Resolver, query: &DnsQuery, known: &mut Vec<SrvTarget>) -> Result<ResolvedPeers, ResolveError> {
     // The configuration has checked the form.
-    let (host, port) = question.name.rsplit_once(':').unwrap_or((&question.name, "0"));
+    let (host, port) = query.name.rsplit_once(':').unwrap_or((&query.name, "0"));
     let port = port.parse().unwrap_or(0);
-    let addresses = host_addresses(resolver, host, port, &question.known);
-    if !question.is_service {
+    let addresses = host_addresses(resolver, host, port, &query.last_addresses);
+    if !query.is_service {
         return addresses.await;
     }
-    let former = known.clone();
-    let targets = look_up_targets(resolver, host, ADDRESSES_MAX, &former);
+    let previous = known.clone();
+    let targets = look_up_targets(resolver, host, ADDRESSES_MAX, &previous);
     tokio::pin!(addresses, targets);
-    let (service, early) = if question.seeks_targets {
+    let (service, early) = if query.always_query_srv {
         tokio::select! {
             biased;
             found = &mut targets => (Some(found), None),
@@ -98,33 +98,33 @@ async fn ask(resolver: &Resolver, question: &Question, known: &mut Vec<Target>) 
     };
     let service = match service {
         Some(service) => service,
-        None if former.is_empty() && matches!(early, Some(Ok(_) | Err(Unresolved::Nothing))) => {
+        None if previous.is_empty() && matches!(early, Some(Ok(_) | Err(ResolveError::NoRecords))) => {
             timeout(SRV_GRACE, targets).await.unwrap_or(Ok(None))
         }
         None => targets.await,
     };
     let failed = match service {
-        Ok(Some(Targets { targets, failed, .. })) => {
-            let failed = failed.filter(|error| *error != Unresolved::Nothing);
+        Ok(Some(SrvTargets { targets, error: failed, .. })) => {
+            let failed = failed.filter(|error| *error != ResolveError::NoRecords);
             if !targets.is_empty() {
                 *known = targets;
-                return Ok(Peers {
+                return Ok(ResolvedPeers {
                     addresses: known
                         .iter()
                         .flat_map(|target| &target.addresses)
                         .copied()
                         .collect(),
-                    failed: failed.map(|error| error.to_string()),
+                    partial_error: failed.map(|error| error.to_string()),
                 });
             }
             failed
         }
         Ok(None) => None,
         // Some name servers never answer SRV queries.
-        Err(error) => (!former.is_empty()).then_some(error),
+        Err(error) => (!previous.is_empty()).then_some(error),
     };
     // The configured port must not replace the known ones.
-    if let Some(error) = failed.as_ref().filter(|_| !former.is_empty()) {
+    if let Some(error) = failed.as_ref().filter(|_| !previous.is_empty()) {
         return Err(error.clone());
     }
     let found = match early {
@@ -132,7 +132,7 @@ async fn ask(resolver: &Resolver, question: &Question, known: &mut Vec<Target>) 
         None => addresses.await,
     };
     let mut found = found.map_err(|error| failed.clone().unwrap_or(error))?;
-    found.failed = found.failed.or(failed.map(|error| error.to_string()));
+    found.partial_error = found.partial_error.or(failed.map(|error| error.to_string()));
     known.clear();
     Ok(found)
 }
@@ -142,16 +142,16 @@ async fn host_addresses(
     host: &str,
     port: u16,
     known: &[SocketAddr],
-) -> Result<Peers, Unresolved> {
+) -> Result<ResolvedPeers, ResolveError> {
     let known: Vec<IpAddr> = known.iter().map(SocketAddr::ip).collect();
     let found = look_up(resolver, host, &known).await?;
-    Ok(Peers {
+    Ok(ResolvedPeers {
         addresses: found
             .addresses
             .into_iter()
             .map(|ip| SocketAddr::new(ip, port))
             .collect(),
-        failed: found.failed,
+        partial_error: found.error,
     })
 }
 
@@ -159,7 +159,7 @@ async fn host_addresses(
 mod tests {
     use tokio::net::UdpSocket;
     use tokio::sync::watch;
-    use weir_io::resolver::Guise;
+    use weir_io::resolver::CacheBypassFlags;
 
     use super::*;
 
@@ -204,7 +204,7 @@ mod tests {
     #[tokio::test]
     async fn a_failed_lookup_removes_no_srv_target_and_is_reported() {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        let mut names = Names::new(&[socket.local_addr().unwrap()]);
+        let mut names = PeerResolver::new(&[socket.local_addr().unwrap()]);
         let (failing, receiver) = watch::channel("");
         tokio::spawn(serve(socket, receiver));
         // The letters and ports of the peers, and whether the answer is complete. While `s` fails, no race decides.
@@ -218,22 +218,22 @@ mod tests {
             ("S", None),
         ] {
             failing.send_replace(fails);
-            let question = Question {
+            let query = DnsQuery {
                 index: 0,
                 name: "s.test:2".to_owned(),
                 is_service: true,
-                known: Vec::new(),
-                guise: Guise::default(),
-                seeks_targets: true,
-                time: Duration::from_secs(20),
+                last_addresses: Vec::new(),
+                cache_flags: CacheBypassFlags::default(),
+                always_query_srv: true,
+                timeout: Duration::from_secs(20),
             };
-            let found = names.look_up(question).await.1.ok().map(|mut found| {
+            let found = names.look_up(query).await.1.ok().map(|mut found| {
                 found.addresses.sort_unstable();
                 let letters = found.addresses.iter().map(|address| match address.ip() {
                     IpAddr::V4(ip) => format!("{}{}", char::from(ip.octets()[3]), address.port()),
                     IpAddr::V6(ip) => ip.to_string(),
                 });
-                (letters.collect::<Vec<_>>().join(" "), found.failed.is_none())
+                (letters.collect::<Vec<_>>().join(" "), found.partial_error.is_none())
             });
             assert_eq!(
                 found,

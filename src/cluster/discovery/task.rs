@@ -10,12 +10,12 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weir_config::Config;
-use weir_core::membership::View;
+use weir_core::membership::ClusterView;
 use weir_telemetry::log::{debug, info, warn};
 
-use super::advertise::source_towards;
-use super::dns::Names;
-use super::scheduler::Search;
+use super::advertise::source_ip_for;
+use super::dns::PeerResolver;
+use super::scheduler::Scheduler;
 use super::status::DiscoveryStatus;
 use crate::clock::Clock;
 
@@ -24,31 +24,31 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 
 /// Feeds chitchat the addresses that seeds and names lead to.
 pub(crate) struct Discovery {
-    search: Search,
-    names: Names,
+    scheduler: Scheduler,
+    resolver: PeerResolver,
     dynamic_seeds: Option<DynamicSeeds>,
     /// The port of addresses that may be further ones of this node; none where gossip listens on one address alone.
-    own_port: Option<u16>,
+    wildcard_port: Option<u16>,
     status: watch::Sender<Arc<DiscoveryStatus>>,
 }
 
 /// What the configuration says about where to look.
 #[derive(Clone, Debug)]
-pub(crate) struct PeerPlaces {
+pub(crate) struct DiscoveryConfig {
     seeds: Vec<String>,
     services: Vec<String>,
     servers: Vec<SocketAddr>,
-    listens_everywhere: bool,
+    binds_wildcard: bool,
     pub(crate) dynamic_seeds: Option<DynamicSeeds>,
 }
 
-impl PeerPlaces {
-    pub(crate) fn of(config: &Config) -> Self {
+impl DiscoveryConfig {
+    pub(crate) fn new(config: &Config) -> Self {
         Self {
             seeds: config.cluster.seeds.clone(),
             services: config.cluster.dns.clone(),
             servers: config.dns.servers.clone(),
-            listens_everywhere: config.cluster.gossip.ip().is_unspecified(),
+            binds_wildcard: config.cluster.gossip.ip().is_unspecified(),
             dynamic_seeds: None,
         }
     }
@@ -56,17 +56,17 @@ impl PeerPlaces {
 
 impl Discovery {
     /// The search of a node that is reached at `own`, and how it goes.
-    pub(crate) fn new(places: &PeerPlaces, own: SocketAddr) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
-        let mut search = Search::new(&places.seeds, &places.services, own);
-        if let Some(seeds) = &places.dynamic_seeds {
-            search.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
+    pub(crate) fn new(config: &DiscoveryConfig, own: SocketAddr) -> (Self, watch::Receiver<Arc<DiscoveryStatus>>) {
+        let mut scheduler = Scheduler::new(&config.seeds, &config.services, own);
+        if let Some(seeds) = &config.dynamic_seeds {
+            scheduler.handle_dynamic_seeds(&seeds.borrow(), Duration::ZERO);
         }
-        let (status, receiver) = watch::channel(Arc::new(search.status()));
+        let (status, receiver) = watch::channel(Arc::new(scheduler.status()));
         let discovery = Self {
-            search,
-            names: Names::new(&places.servers),
-            dynamic_seeds: places.dynamic_seeds.clone(),
-            own_port: places.listens_everywhere.then_some(own.port()),
+            scheduler,
+            resolver: PeerResolver::new(&config.servers),
+            dynamic_seeds: config.dynamic_seeds.clone(),
+            wildcard_port: config.binds_wildcard.then_some(own.port()),
             status,
         };
         (discovery, receiver)
@@ -75,7 +75,7 @@ impl Discovery {
     /// Searches for as long as the node runs.
     pub(crate) async fn run(
         mut self,
-        mut view: watch::Receiver<Arc<View>>,
+        mut view: watch::Receiver<Arc<ClusterView>>,
         chitchat: Arc<ChitchatHandle>,
         clock: Clock,
     ) {
@@ -83,13 +83,13 @@ impl Discovery {
         let mut lookups = JoinSet::new();
         loop {
             let now = clock.monotonic();
-            self.search.handle_timeout(now, &mut rng);
-            while let Some(question) = self.search.poll_question() {
-                lookups.spawn(self.names.look_up(question));
+            self.scheduler.handle_timeout(now, &mut rng);
+            while let Some(query) = self.scheduler.poll_query() {
+                lookups.spawn(self.resolver.look_up(query));
             }
-            while let Some(address) = self.search.poll_call() {
-                if self.is_own(address) {
-                    self.search.handle_own(address);
+            while let Some(address) = self.scheduler.poll_contact() {
+                if self.is_local(address) {
+                    self.scheduler.add_local_address(address);
                     continue;
                 }
                 debug!(%address, "starting membership handshake with a discovered address");
@@ -100,38 +100,38 @@ impl Discovery {
             }
             self.publish();
             let longest = now.saturating_add(SLEEP_MAX);
-            let due = self.search.poll_timeout().map_or(longest, |due| due.min(longest));
+            let deadline = self.scheduler.poll_timeout().map_or(longest, |deadline| deadline.min(longest));
             tokio::select! {
-                () = clock.sleep_until(due) => {}
+                () = clock.sleep_until(deadline) => {}
                 Ok(()) = view.changed() => {
                     let view = Arc::clone(&view.borrow_and_update());
                     let live = view.peers.iter().map(|(_, address)| *address);
-                    self.search.handle_live(live, clock.monotonic());
+                    self.scheduler.handle_live_peers(live, clock.monotonic());
                 }
                 Some(seeds) = next_seeds(self.dynamic_seeds.as_mut()) => {
-                    self.search.handle_dynamic_seeds(&seeds, clock.monotonic());
+                    self.scheduler.handle_dynamic_seeds(&seeds, clock.monotonic());
                 }
                 Some(Ok((index, answer))) = lookups.join_next() => {
-                    self.search.handle_answer(index, answer, clock.monotonic(), &mut rng);
+                    self.scheduler.handle_answer(index, answer, clock.monotonic(), &mut rng);
                 }
             }
         }
     }
 
     /// Whether `address` is one more of this node: in a dual-stack cluster a name lists both families of each pod.
-    fn is_own(&self, address: SocketAddr) -> bool {
-        self.own_port == Some(address.port()) && source_towards(address) == Some(address.ip())
+    fn is_local(&self, address: SocketAddr) -> bool {
+        self.wildcard_port == Some(address.port()) && source_ip_for(address) == Some(address.ip())
     }
 
     /// Tells how the search goes, and people only what has changed.
     fn publish(&self) {
-        let status = self.search.status();
-        let former = Arc::clone(&self.status.borrow());
-        if *former == status {
+        let status = self.scheduler.status();
+        let previous = Arc::clone(&self.status.borrow());
+        if *previous == status {
             return;
         }
         for name in &status.names {
-            let before = former.names.iter().find(|before| before.name == name.name);
+            let before = previous.names.iter().find(|before| before.name == name.name);
             if before == Some(name) {
                 continue;
             }

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, watch};
 use weir_config::Config;
-use weir_core::bounded::{Escrow, EscrowReading, EscrowStatus, ForgetError, RosterConfig, ShareTable};
+use weir_core::bounded::{Escrow, EscrowStats, EscrowStatus, ForgetError, RosterConfig, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
-use weir_core::membership::{ModeVersion, View};
+use weir_core::membership::{ModeVersion, ClusterView};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
-use super::bounded_log::{Notice, ShareLog};
+use super::bounded_log::{ShareNotice, ShareLog};
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 
 /// The module that said it when people began to filter by it.
-const TARGET: &str = "weir::cluster::steward";
+const LOG_TARGET: &str = "weir::cluster::steward";
 
 /// The escrow and those it works with.
 pub(crate) struct EscrowDriver {
@@ -28,7 +28,7 @@ pub(crate) struct EscrowDriver {
     mode: watch::Receiver<ModeVersion>,
     membership: mpsc::Sender<MembershipCommand>,
     /// The versions of the roster and the estate record that membership has.
-    published: [u64; 2],
+    published_versions: [u64; 2],
     log: ShareLog,
     /// The configured gathering condition.
     min_roster: usize,
@@ -57,18 +57,18 @@ impl EscrowDriver {
             limiter,
             mode,
             membership,
-            published: [0; 2],
+            published_versions: [0; 2],
             log: ShareLog::default(),
             min_roster,
             min_roster_by_dns,
         };
-        driver.handle_nodes_shown(None);
+        driver.handle_listed_nodes(None);
         driver
     }
 
     /// DNS shows so many nodes, this one included, or none yet: then somebody else has to be there first, since nodes
     /// that start together may all not be listed yet, and each would found a cluster of its own.
-    pub(crate) fn handle_nodes_shown(&mut self, nodes: Option<usize>) {
+    pub(crate) fn handle_listed_nodes(&mut self, nodes: Option<usize>) {
         if self.min_roster_by_dns {
             let majority = nodes.map_or(2, |nodes| nodes / 2 + 1);
             self.escrow.set_min_roster(self.min_roster.max(majority));
@@ -80,7 +80,7 @@ impl EscrowDriver {
         &self.shares
     }
 
-    pub(crate) fn handle_view(&mut self, view: &View, now: Now) {
+    pub(crate) fn handle_view(&mut self, view: &ClusterView, now: Now) {
         self.escrow.handle_members(view.sights(), now.wall);
     }
 
@@ -90,64 +90,64 @@ impl EscrowDriver {
     }
 
     /// Does what is to be done now. Cheap when that is nothing.
-    pub(crate) fn turn(&mut self, replication: &mut Replication, now: Now) {
+    pub(crate) fn poll(&mut self, replication: &mut Replication, now: Now) {
         let applied = (*self.mode.borrow()).into();
         if self.escrow.look_at_rules(&self.limiter, applied, now) {
             let notices = self.log.update(&self.escrow.status());
-            notices.iter().for_each(Notice::log);
+            notices.iter().for_each(ShareNotice::log);
         }
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
         for replica in &outcome.inherited {
-            info!(target: TARGET, %replica, "inherited the tokens of a departed replica");
+            info!(target: LOG_TARGET, %replica, "inherited the tokens of a departed replica");
         }
         self.publish();
     }
 
-    /// Begins to leave; [`EscrowDriver::is_settled`] says when this node may go.
+    /// Begins to leave; [`EscrowDriver::can_exit`] says when this node may go.
     pub(crate) fn leave(&mut self, now: Now) {
         self.escrow.leave(now.wall);
         self.publish();
     }
 
-    pub(crate) fn is_settled(&self) -> bool {
+    pub(crate) fn can_exit(&self) -> bool {
         self.escrow.is_settled()
     }
 
     pub(crate) fn forget(&mut self, node: &NodeId, now: Now) -> Result<Vec<ReplicaId>, ForgetError> {
-        let gone = self.escrow.forget(node, now.wall)?;
-        for replica in &gone {
-            warn!(target: TARGET, %replica, "replica removed from the roster by an operator; it gets no share of later windows");
+        let removed = self.escrow.forget(node, now.wall)?;
+        for replica in &removed {
+            warn!(target: LOG_TARGET, %replica, "replica removed from the roster by an operator; it gets no share of later windows");
         }
         self.publish();
-        Ok(gone)
+        Ok(removed)
     }
 
     pub(crate) fn status(&self) -> EscrowStatus {
         self.escrow.status()
     }
 
-    pub(crate) fn reading(&self) -> EscrowReading {
+    pub(crate) fn stats(&self) -> EscrowStats {
         self.escrow.reading()
     }
 
     /// Hands records that have changed to membership. Where its queue is full, the next turn tries again.
     fn publish(&mut self) {
         let membership = &self.membership;
-        let hand_over = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
-            let is_handed_over = version != *published
+        let send = |published: &mut u64, version, key, text: &dyn Fn() -> String| {
+            let is_sent = version != *published
                 && membership
                     .try_send(MembershipCommand::Publish(key, text()))
                     .is_ok();
-            if is_handed_over {
+            if is_sent {
                 *published = version;
             }
         };
-        let [roster, estate] = &mut self.published;
+        let [roster, handoff] = &mut self.published_versions;
         if let Some(record) = self.escrow.roster_record() {
-            hand_over(roster, record.version, attributes::ROSTER, &|| record.to_text());
+            send(roster, record.version, attributes::ROSTER, &|| record.to_text());
         }
         if let Some(record) = self.escrow.estate_record() {
-            hand_over(estate, record.version, attributes::ESTATE, &|| record.to_text());
+            send(handoff, record.version, attributes::HANDOFF, &|| record.to_text());
         }
     }
 }

@@ -3,86 +3,86 @@
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
 
-use weir_core::bounded::{Blocked, EscrowStatus, MemberStatus, PeriodStatus};
+use weir_core::bounded::{NoShareReason, EscrowStatus, MemberStatus, PeriodStatus};
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, UnixMillis};
 use weir_telemetry::log::{info, warn};
 
 /// The module that said it when people began to filter by it.
-const TARGET: &str = "weir::cluster::notices";
+const LOG_TARGET: &str = "weir::cluster::notices";
 
 /// What was said already.
 #[derive(Debug, Default)]
 pub(crate) struct ShareLog {
-    without_share: Vec<ToldPeriod>,
-    former: BTreeSet<ReplicaId>,
+    without_share: Vec<LoggedPeriod>,
+    stale_replicas: BTreeSet<ReplicaId>,
 }
 
 /// A period without a share, as it was told last.
 #[derive(Debug)]
-struct ToldPeriod {
+struct LoggedPeriod {
     period: Period,
     start: UnixMillis,
-    reason: Discriminant<Blocked>,
+    reason: Discriminant<NoShareReason>,
 }
 
 /// One thing to say.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Notice {
+pub(crate) enum ShareNotice {
     /// This node has no share of the window in progress.
     NoShare {
         period: Period,
         until: UnixMillis,
-        reason: Blocked,
+        reason: NoShareReason,
     },
     /// It has one again.
-    Share { period: Period, members: usize },
+    ShareRestored { period: Period, members: usize },
     /// A former life of a node that is back counts as a member of its own.
-    FormerLife { replica: ReplicaId },
+    StaleReplica { replica: ReplicaId },
 }
 
 impl ShareLog {
     /// What `status` has that was not said before.
-    pub(crate) fn update(&mut self, status: &EscrowStatus) -> Vec<Notice> {
+    pub(crate) fn update(&mut self, status: &EscrowStatus) -> Vec<ShareNotice> {
         let mut notices: Vec<_> = status
             .periods
             .iter()
-            .filter_map(|period| self.share(period))
+            .filter_map(|period| self.update_period(period))
             .collect();
-        let in_use = |told: &ToldPeriod| status.periods.iter().any(|status| status.period == told.period);
+        let in_use = |logged: &LoggedPeriod| status.periods.iter().any(|status| status.period == logged.period);
         self.without_share.retain(in_use);
-        let former: BTreeSet<_> = former_lives(&status.members).cloned().collect();
-        let news = former.difference(&self.former).cloned();
-        notices.extend(news.map(|replica| Notice::FormerLife { replica }));
-        self.former = former;
+        let stale: BTreeSet<_> = stale_replicas(&status.members).cloned().collect();
+        let added = stale.difference(&self.stale_replicas).cloned();
+        notices.extend(added.map(|replica| ShareNotice::StaleReplica { replica }));
+        self.stale_replicas = stale;
         notices
     }
 
     /// Reasons follow each other quickly while nodes meet: only a later window is worth another line, and only
     /// with another reason.
-    fn share(&mut self, status: &PeriodStatus) -> Option<Notice> {
+    fn update_period(&mut self, status: &PeriodStatus) -> Option<ShareNotice> {
         let period = status.period;
-        let told = self.without_share.iter().position(|told| told.period == period);
+        let logged = self.without_share.iter().position(|logged| logged.period == period);
         if let Some(members) = status.divisor {
-            self.without_share.remove(told?);
-            return Some(Notice::Share { period, members });
+            self.without_share.remove(logged?);
+            return Some(ShareNotice::ShareRestored { period, members });
         }
         let reason = status.blocked.clone()?;
-        if reason == Blocked::Leaving {
+        if reason == NoShareReason::Leaving {
             return None;
         }
-        let now = ToldPeriod {
+        let now = LoggedPeriod {
             period,
             start: status.window.start,
             reason: discriminant(&reason),
         };
-        match told.map(|at| &mut self.without_share[at]) {
-            Some(told) if told.start == now.start || told.reason == now.reason => return None,
-            Some(told) => *told = now,
+        match logged.map(|at| &mut self.without_share[at]) {
+            Some(logged) if logged.start == now.start || logged.reason == now.reason => return None,
+            Some(logged) => *logged = now,
             None => self.without_share.push(now),
         }
         let until = status.window.end;
-        Some(Notice::NoShare {
+        Some(ShareNotice::NoShare {
             period,
             until,
             reason,
@@ -91,7 +91,7 @@ impl ShareLog {
 }
 
 /// Dead members of whose node another life is alive.
-fn former_lives(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> {
+fn stale_replicas(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> {
     let counted = |member: &&MemberStatus| member.departed_until.is_none();
     let alive = move |replica: &ReplicaId| {
         let others = members.iter().filter(counted);
@@ -107,7 +107,7 @@ fn former_lives(members: &[MemberStatus]) -> impl Iterator<Item = &ReplicaId> {
         .filter(move |replica| alive(replica))
 }
 
-impl Notice {
+impl ShareNotice {
     /// Writes it to the log.
     pub(crate) fn log(&self) {
         match self {
@@ -116,15 +116,15 @@ impl Notice {
                 until,
                 reason,
             } => warn!(
-                target: TARGET, %period, %until, %reason,
+                target: LOG_TARGET, %period, %until, %reason,
                 "no share of the current window; `bounded.when_without_share` applies to requests for \
                  which peers grant no tokens"
             ),
-            Self::Share { period, members } => {
-                info!(target: TARGET, %period, members, "this node has a share again");
+            Self::ShareRestored { period, members } => {
+                info!(target: LOG_TARGET, %period, members, "this node has a share again");
             }
-            Self::FormerLife { replica } => warn!(
-                target: TARGET, %replica,
+            Self::StaleReplica { replica } => warn!(
+                target: LOG_TARGET, %replica,
                 "a previous incarnation of a restarted node is still in the roster, and its share is \
                  unusable; run `weir roster forget {}`, or set `bounded.retire_on_restart` if the \
                  platform guarantees that the old process has stopped",
@@ -162,7 +162,7 @@ mod tests {
         members: Vec<MemberStatus>,
         at: u64,
         divisor: Option<usize>,
-        blocked: Option<Blocked>,
+        blocked: Option<NoShareReason>,
     ) -> EscrowStatus {
         let period = Period::Minute;
         let window = period.window_at(UnixMillis(at));
@@ -183,54 +183,54 @@ mod tests {
     #[test]
     fn a_lack_of_shares_is_told_once_for_each_reason_that_lasts_and_so_is_its_end() {
         let mut notices = ShareLog::default();
-        let mut told = |at, divisor, blocked| notices.update(&status(Vec::new(), at, divisor, blocked));
-        let gathering = Blocked::Gathering {
+        let mut logged = |at, divisor, blocked| notices.update(&status(Vec::new(), at, divisor, blocked));
+        let gathering = NoShareReason::Gathering {
             present: 1,
             needed: 2,
         };
-        let boot = Blocked::BootSkew { after: UnixMillis(5) };
-        let no_share = |until, reason: &Blocked| {
-            vec![Notice::NoShare {
+        let boot = NoShareReason::BootSkew { after: UnixMillis(5) };
+        let no_share = |until, reason: &NoShareReason| {
+            vec![ShareNotice::NoShare {
                 period: Period::Minute,
                 until: UnixMillis(until),
                 reason: reason.clone(),
             }]
         };
-        assert_eq!(told(1, None, None), []);
-        assert_eq!(told(1, None, Some(boot.clone())), no_share(60_000, &boot));
-        assert_eq!(told(2, None, Some(boot.clone())), []);
+        assert_eq!(logged(1, None, None), []);
+        assert_eq!(logged(1, None, Some(boot.clone())), no_share(60_000, &boot));
+        assert_eq!(logged(2, None, Some(boot.clone())), []);
         assert_eq!(
-            told(3, None, Some(gathering.clone())),
+            logged(3, None, Some(gathering.clone())),
             [],
             "within the same window"
         );
-        assert_eq!(told(60_000, None, Some(boot.clone())), [], "for the same reason");
+        assert_eq!(logged(60_000, None, Some(boot.clone())), [], "for the same reason");
         assert_eq!(
-            told(60_001, None, Some(gathering.clone())),
+            logged(60_001, None, Some(gathering.clone())),
             no_share(120_000, &gathering)
         );
-        let share = Notice::Share {
+        let update_period = ShareNotice::ShareRestored {
             period: Period::Minute,
             members: 2,
         };
-        assert_eq!(told(120_000, Some(2), None), [share]);
-        assert_eq!(told(120_001, Some(2), None), []);
-        assert_eq!(told(180_000, None, Some(Blocked::Leaving)), []);
-        assert_eq!(told(180_001, None, Some(boot.clone())), no_share(240_000, &boot));
+        assert_eq!(logged(120_000, Some(2), None), [update_period]);
+        assert_eq!(logged(120_001, Some(2), None), []);
+        assert_eq!(logged(180_000, None, Some(NoShareReason::Leaving)), []);
+        assert_eq!(logged(180_001, None, Some(boot.clone())), no_share(240_000, &boot));
     }
 
     #[test]
     fn a_dead_life_of_a_living_node_is_told_once_and_a_dead_node_is_not() {
         let mut notices = ShareLog::default();
         let alive = member(replica("b", 9), false, false);
-        let mut told = |members: &[MemberStatus]| notices.update(&status(members.to_vec(), 1, Some(1), None));
+        let mut logged = |members: &[MemberStatus]| notices.update(&status(members.to_vec(), 1, Some(1), None));
         let dead = member(replica("b", 5), true, false);
-        assert_eq!(told(std::slice::from_ref(&dead)), []);
-        let notice = Notice::FormerLife {
+        assert_eq!(logged(std::slice::from_ref(&dead)), []);
+        let notice = ShareNotice::StaleReplica {
             replica: replica("b", 5),
         };
-        assert_eq!(told(&[dead.clone(), alive.clone()]), [notice]);
-        assert_eq!(told(&[dead, alive.clone()]), []);
-        assert_eq!(told(&[member(replica("b", 5), true, true), alive]), []);
+        assert_eq!(logged(&[dead.clone(), alive.clone()]), [notice]);
+        assert_eq!(logged(&[dead, alive.clone()]), []);
+        assert_eq!(logged(&[member(replica("b", 5), true, true), alive]), []);
     }
 }

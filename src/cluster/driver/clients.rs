@@ -9,53 +9,53 @@ use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use weir_core::Now;
-use weir_core::clients::{Answer, ClientSync, Endpoint, Question, SurveyMessage, SyncContext};
+use weir_core::clients::{PeerReply, ClientSync, SyncPeer, SurveyQuery, SurveyMessage, SyncContext};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::{self, Body, Digest, DigestEntry, Frame};
-use weir_core::membership::{Member, View};
+use weir_core::membership::{Member, ClusterView};
 use weir_core::replica::ReplicaId;
 
-use crate::membership::task::OlderReplicas;
+use crate::membership::task::LegacyReplicas;
 use crate::transport::socket::Sender;
 
 /// An unanswered question is repeated at this interval.
-const REPEAT_AFTER: Duration = Duration::from_millis(250);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// An operator waits this long for a peer that does not answer.
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The most questions of peers that wait for an answer. Peers repeat the rest.
-pub(crate) const INQUIRIES_MAX: usize = 16;
+pub(crate) const QUERIES_MAX: usize = 16;
 
 /// The result of a survey for one live peer.
 #[derive(Clone, Debug)]
-pub enum Reply {
+pub enum SurveyReply {
     /// It answered.
-    Answered(Answer),
+    Answered(PeerReply),
     /// It did not answer in time.
-    Silent,
+    TimedOut,
     /// Its version knows no surveys and no records of single clients.
     Unsupported,
 }
 
 /// The replies of all live peers.
-pub type Replies = Vec<(ReplicaId, Reply)>;
+pub type Replies = Vec<(ReplicaId, SurveyReply)>;
 
 /// A question of a peer.
 #[derive(Debug)]
-pub struct Inquiry {
+pub struct PeerQuery {
     /// The question.
-    pub question: Question,
-    peer: Endpoint,
+    pub question: SurveyQuery,
+    peer: SyncPeer,
     id: u64,
 }
 
 struct Survey {
     question: Vec<u8>,
-    waiting: Vec<(ReplicaId, Endpoint)>,
+    unanswered: Vec<(ReplicaId, SyncPeer)>,
     /// The answers to a barrier whose versions this node does not hold yet.
-    lacking: Vec<(ReplicaId, Digest)>,
+    pending_barriers: Vec<(ReplicaId, Digest)>,
     replies: Replies,
-    repeat_at: Duration,
+    retry_at: Duration,
     deadline: Duration,
     done: oneshot::Sender<Replies>,
 }
@@ -63,11 +63,11 @@ struct Survey {
 /// See the module.
 pub(crate) struct ClientDriver {
     pub(crate) sync: ClientSync,
-    view: Arc<View>,
-    older: OlderReplicas,
+    view: Arc<ClusterView>,
+    older_replicas: LegacyReplicas,
     surveys: HashMap<u64, Survey>,
     last_id: u64,
-    inquiries: mpsc::Sender<Inquiry>,
+    queries: mpsc::Sender<PeerQuery>,
 }
 
 impl ClientDriver {
@@ -75,23 +75,23 @@ impl ClientDriver {
         me: &ReplicaId,
         limiter: Arc<Limiter>,
         message_bytes: usize,
-        older: OlderReplicas,
-        inquiries: mpsc::Sender<Inquiry>,
+        older: LegacyReplicas,
+        queries: mpsc::Sender<PeerQuery>,
     ) -> Self {
         Self {
             sync: ClientSync::new(me, limiter, message_bytes),
             view: Arc::default(),
-            older,
+            older_replicas: older,
             surveys: HashMap::new(),
             last_id: 0,
-            inquiries,
+            queries,
         }
     }
 
-    pub(crate) fn handle_view(&mut self, view: Arc<View>, now: Now) {
+    pub(crate) fn handle_view(&mut self, view: Arc<ClusterView>, now: Now) {
         let peers = view.members.iter().filter(|member| member.is_staying_peer());
-        let peers = peers.filter(|member| !self.older.load().contains(&member.replica));
-        let ring = peers.map(|member| Endpoint::new(&member.replica, member.address));
+        let peers = peers.filter(|member| !self.older_replicas.load().contains(&member.replica));
+        let ring = peers.map(|member| SyncPeer::new(&member.replica, member.address));
         self.sync.set_peers(ring.collect(), now);
         self.view = view;
     }
@@ -106,7 +106,7 @@ impl ClientDriver {
         let Some(SurveyMessage {
             peer,
             id,
-            is_answer,
+            is_reply: is_answer,
             bytes,
         }) = self.sync.handle_message(from, bytes, now)
         else {
@@ -119,24 +119,24 @@ impl ClientDriver {
                     sent_at: now.wall,
                     body: Body::Digest(versions),
                 };
-                let question = Question::default();
-                self.answer(&Inquiry { question, peer, id }, codec::encode(&frame));
+                let question = SurveyQuery::default();
+                self.send_answer(&PeerQuery { question, peer, id }, codec::encode(&frame));
             }
         } else if !is_answer {
-            if let Some(question) = Question::decode(&bytes) {
-                let _ = self.inquiries.try_send(Inquiry { question, peer, id });
+            if let Some(question) = SurveyQuery::decode(&bytes) {
+                let _ = self.queries.try_send(PeerQuery { question, peer, id });
             }
         } else if let Some(survey) = self.surveys.get_mut(&id)
-            && let Some(at) = survey.waiting.iter().position(|(replica, _)| peer.is(replica))
+            && let Some(at) = survey.unanswered.iter().position(|(replica, _)| peer.is_replica(replica))
         {
             if survey.question.is_empty() {
                 if let Ok(Body::Digest(versions)) = codec::decode(&bytes).map(|frame| frame.body) {
-                    survey.lacking.push((survey.waiting.swap_remove(at).0, versions));
+                    survey.pending_barriers.push((survey.unanswered.swap_remove(at).0, versions));
                 }
-            } else if let Some(answer) = Answer::decode(&bytes) {
+            } else if let Some(answer) = PeerReply::decode(&bytes) {
                 survey
                     .replies
-                    .push((survey.waiting.swap_remove(at).0, Reply::Answered(answer)));
+                    .push((survey.unanswered.swap_remove(at).0, SurveyReply::Answered(answer)));
             }
         }
     }
@@ -146,33 +146,33 @@ impl ClientDriver {
         let is_held = |it: &DigestEntry| replication.held(&it.log) >= it.confirmed;
         for survey in self.surveys.values_mut() {
             let held = survey
-                .lacking
+                .pending_barriers
                 .extract_if(.., |(_, versions)| versions.entries.iter().all(is_held));
             survey
                 .replies
-                .extend(held.map(|(replica, _)| (replica, Reply::Answered(Answer::default()))));
+                .extend(held.map(|(replica, _)| (replica, SurveyReply::Answered(PeerReply::default()))));
         }
     }
 
     /// Starts a survey of all live peers.
-    pub(crate) fn ask(&mut self, question: Vec<u8>, done: oneshot::Sender<Replies>, now: Now) {
+    pub(crate) fn start_survey(&mut self, question: Vec<u8>, done: oneshot::Sender<Replies>, now: Now) {
         let (mut waiting, mut replies) = (Vec::new(), Vec::new());
         // A peer that is leaving can still have unsent counts.
-        let is_asked = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
-        for member in self.view.members.iter().filter(is_asked) {
+        let is_target = |it: &&Member| it.is_staying_peer() || question.is_empty() && it.live && !it.is_self;
+        for member in self.view.members.iter().filter(is_target) {
             let replica = member.replica.clone();
-            if self.older.load().contains(&replica) {
-                replies.push((replica, Reply::Unsupported));
+            if self.older_replicas.load().contains(&replica) {
+                replies.push((replica, SurveyReply::Unsupported));
             } else {
-                waiting.push((replica, Endpoint::new(&member.replica, member.address)));
+                waiting.push((replica, SyncPeer::new(&member.replica, member.address)));
             }
         }
         let survey = Survey {
             question,
-            waiting,
-            lacking: Vec::new(),
+            unanswered: waiting,
+            pending_barriers: Vec::new(),
             replies,
-            repeat_at: now.monotonic,
+            retry_at: now.monotonic,
             deadline: now.monotonic + SURVEY_TIMEOUT,
             done,
         };
@@ -180,19 +180,19 @@ impl ClientDriver {
         self.surveys.insert(self.last_id, survey);
     }
 
-    pub(crate) fn answer(&mut self, inquiry: &Inquiry, bytes: Vec<u8>) {
+    pub(crate) fn send_answer(&mut self, query: &PeerQuery, bytes: Vec<u8>) {
         self.sync.send_survey(SurveyMessage {
-            peer: inquiry.peer,
-            id: inquiry.id,
-            is_answer: true,
+            peer: query.peer,
+            id: query.id,
+            is_reply: true,
             bytes,
         });
     }
 
     /// Sends what is due. Returns whether more is.
-    pub(crate) async fn turn(&mut self, sender: &mut Sender, context: SyncContext, now: Now) -> bool {
+    pub(crate) async fn poll(&mut self, sender: &mut Sender, context: SyncContext, now: Now) -> bool {
         if !self.surveys.is_empty() {
-            self.continue_surveys(now.monotonic);
+            self.poll_surveys(now.monotonic);
         }
         let has_more = self.sync.poll(context, now);
         while let Some((to, message)) = self.sync.poll_transmit() {
@@ -201,28 +201,28 @@ impl ClientDriver {
         has_more
     }
 
-    fn continue_surveys(&mut self, now: Duration) {
+    fn poll_surveys(&mut self, now: Duration) {
         let is_over =
-            |_: &u64, it: &mut Survey| it.waiting.is_empty() && it.lacking.is_empty() || now >= it.deadline;
+            |_: &u64, it: &mut Survey| it.unanswered.is_empty() && it.pending_barriers.is_empty() || now >= it.deadline;
         for (_, mut survey) in self.surveys.extract_if(is_over) {
-            let silent = survey.waiting.into_iter().map(|(replica, _)| replica);
-            let silent = silent.chain(survey.lacking.into_iter().map(|(replica, _)| replica));
+            let silent = survey.unanswered.into_iter().map(|(replica, _)| replica);
+            let silent = silent.chain(survey.pending_barriers.into_iter().map(|(replica, _)| replica));
             survey
                 .replies
-                .extend(silent.map(|replica| (replica, Reply::Silent)));
+                .extend(silent.map(|replica| (replica, SurveyReply::TimedOut)));
             let _ = survey.done.send(survey.replies);
         }
         for (id, survey) in self
             .surveys
             .iter_mut()
-            .filter(|(_, survey)| survey.repeat_at <= now)
+            .filter(|(_, survey)| survey.retry_at <= now)
         {
-            survey.repeat_at = now + REPEAT_AFTER;
-            for (_, peer) in &survey.waiting {
+            survey.retry_at = now + RETRY_INTERVAL;
+            for (_, peer) in &survey.unanswered {
                 self.sync.send_survey(SurveyMessage {
                     peer: *peer,
                     id: *id,
-                    is_answer: false,
+                    is_reply: false,
                     bytes: survey.question.clone(),
                 });
             }

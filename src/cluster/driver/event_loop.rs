@@ -10,21 +10,21 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{mpsc, oneshot, watch};
-use weir_config::KEPT_WINDOW_MIN;
+use weir_config::SNAPSHOT_WINDOW_MIN;
 use weir_core::Now;
 use weir_core::bounded::{EscrowStatus, ForgetError};
-use weir_core::clients::{Answer, ClientSync, Question, SyncContext};
+use weir_core::clients::{PeerReply, ClientSync, SurveyQuery, SyncContext};
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::DeltaRow;
 use weir_core::lease::LeaseHealth;
-use weir_core::membership::View;
+use weir_core::membership::ClusterView;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_telemetry::log::{debug, warn};
 
 use super::bounded::EscrowDriver;
-use super::clients::{ClientDriver, Inquiry, Replies};
+use super::clients::{ClientDriver, PeerQuery, Replies};
 use super::readiness::Readiness;
 use crate::clock::{self, Clock};
 use crate::discovery::status::DiscoveryStatus;
@@ -36,33 +36,33 @@ use crate::transport::socket::{Received, Receiver, Sender, Transport};
 
 /// Datagrams taken in before what is due is sent: a flood delays our own news by well under a
 /// millisecond.
-const DATAGRAMS_PER_TURN_MAX: usize = 64;
+const RECEIVE_BATCH_MAX: usize = 64;
 /// Datagrams sent before the loop looks at its socket again, so that a burst to many peers does not
 /// overflow the receive buffer meanwhile.
-const TRANSMITS_PER_TURN_MAX: usize = 256;
+const SEND_BATCH_MAX: usize = 256;
 /// Slots looked through at once for a snapshot: a fraction of a millisecond.
-const KEPT_SLOTS: u32 = 1024;
+const SNAPSHOT_BATCH: u32 = 1024;
 /// The shortest sleep of the runtime.
-const PARK: Duration = Duration::from_millis(1);
+const SLEEP_MIN: Duration = Duration::from_millis(1);
 /// The status is for people and scrapers.
 const STATUS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Counts for a snapshot, and the slot to go on at.
-pub(crate) type KeptRows = (Vec<DeltaRow>, Option<u32>);
+pub(crate) type SnapshotRows = (Vec<DeltaRow>, Option<u32>);
 
 /// What the rest of the node asks of the core.
 pub(crate) enum DriverCommand {
     /// The counts of each row by replica.
     RowCounts(Vec<RowRef>, oneshot::Sender<Vec<RowCounts>>),
     /// The counts of long windows in some slots from this one on.
-    KeptRows(u32, oneshot::Sender<KeptRows>),
+    SnapshotRows(u32, oneshot::Sender<SnapshotRows>),
     /// Flush everything and pass on all rights; answered once every live peer has acknowledged it, and the heir
     /// that it owns them.
     Leave(oneshot::Sender<()>),
     /// Put a question to all live peers, or without one, wait for their counts.
-    Survey(Option<Box<Question>>, oneshot::Sender<Replies>),
+    Survey(Option<Box<SurveyQuery>>, oneshot::Sender<Replies>),
     /// Answer the question of a peer.
-    Answer(Box<(Inquiry, Answer)>),
+    Answer(Box<(PeerQuery, PeerReply)>),
     /// The roster, for the operator.
     Roster(oneshot::Sender<EscrowStatus>),
     /// Give a node up; answered with its replicas that depart.
@@ -79,28 +79,28 @@ pub(crate) struct Driver {
     pub(crate) sender: Sender,
     pub(crate) inbox: mpsc::Sender<InboxMessage>,
     pub(crate) to_membership: mpsc::Sender<MembershipCommand>,
-    pub(crate) view: watch::Receiver<Arc<View>>,
+    pub(crate) view: watch::Receiver<Arc<ClusterView>>,
     pub(crate) discovery: watch::Receiver<Arc<DiscoveryStatus>>,
     /// Some rule is bounded from the start: then a node listens for peers of a former life, whatever names show.
-    pub(crate) listens: bool,
+    pub(crate) starts_bounded: bool,
     pub(crate) commands: mpsc::Receiver<DriverCommand>,
     pub(crate) flusher: Flusher,
     /// The newest flush that the pacer still holds something of.
-    pub(crate) flushing: Option<u64>,
+    pub(crate) pending_flush: Option<u64>,
     pub(crate) clock: Clock,
     pub(crate) readiness: Readiness,
     pub(crate) status: Arc<ArcSwap<ClusterStatus>>,
     pub(crate) lease_health: Arc<ArcSwap<LeaseHealth>>,
-    pub(crate) status_due: Duration,
-    pub(crate) leaving: Option<oneshot::Sender<()>>,
+    pub(crate) next_status_at: Duration,
+    pub(crate) leave_reply: Option<oneshot::Sender<()>>,
 }
 
 impl Driver {
     /// Runs until every handle is gone.
     pub(crate) async fn run(mut self) {
-        while self.take_commands() {
-            let backlog = self.turn().await;
-            if backlog {
+        while self.drain_commands() {
+            let has_backlog = self.poll().await;
+            if has_backlog {
                 // Membership and discovery share this thread: a flood must not starve them.
                 tokio::task::yield_now().await;
             } else {
@@ -118,7 +118,7 @@ impl Driver {
             // Biased to save the random draw: the order is of no consequence, since each wake leads to
             // the same turn, which looks at everything.
             biased;
-            () = self.flusher.requested() => {}
+            () = self.flusher.wait_for_request() => {}
             () = self.receiver.readable() => {}
             () = self.clock.sleep_until(deadline) => {}
             Ok(()) = self.view.changed() => self.view.mark_changed(),
@@ -130,7 +130,7 @@ impl Driver {
     }
 
     /// Carries out what was asked since the last look; `false` when nobody is left to ask.
-    fn take_commands(&mut self) -> bool {
+    fn drain_commands(&mut self) -> bool {
         loop {
             match self.commands.try_recv() {
                 Ok(command) => self.handle_command(command),
@@ -142,38 +142,38 @@ impl Driver {
 
     /// One turn: membership, then merges, then shares, then what was counted here, then timers, then what is to
     /// be sent. Returns whether something is left to do at once.
-    async fn turn(&mut self) -> bool {
+    async fn poll(&mut self) -> bool {
         if self.view.has_changed().unwrap_or(false) {
             let view = Arc::clone(&self.view.borrow_and_update());
             self.replication.set_frame_versions(&view);
-            self.receiver.set_unnumbered_members(view.has_unnumbered);
+            self.receiver.set_legacy_peers(view.has_unnumbered);
             let now = self.clock.now();
             self.replication.handle_membership(&view.peers, now);
             self.escrow.handle_view(&view, now);
-            self.readiness.met_peers(!view.peers.is_empty());
+            self.readiness.set_has_peers(!view.peers.is_empty());
             self.clients.handle_view(view, now);
             if !self.readiness.is_ready() {
                 // The status of a node that becomes ready must list the peers that it has caught up with.
-                self.status_due = Duration::ZERO;
+                self.next_status_at = Duration::ZERO;
             }
         }
         if self.discovery.has_changed().unwrap_or(false) {
-            self.look_at_discovery();
+            self.handle_discovery();
         }
         let more_received = self.receive();
-        let was_in_touch = self.replication.is_in_touch();
+        let was_connected = self.replication.is_in_touch();
         let notices = self.replication.handle_turn(!more_received, self.clock.now());
         notices.into_iter().for_each(clock::log);
-        if was_in_touch && !self.replication.is_in_touch() {
+        if was_connected && !self.replication.is_in_touch() {
             // The runtime has not looked at the socket since this node stood still, and would call it empty. It does
             // before any timer fires.
-            self.clock.sleep_until(self.clock.monotonic() + PARK).await;
+            self.clock.sleep_until(self.clock.monotonic() + SLEEP_MIN).await;
         }
         // Before requests are seen to that want rights: a window may just have started.
-        self.escrow.turn(&mut self.replication, self.clock.now());
-        if let Some(ticket) = self.flusher.take() {
+        self.escrow.poll(&mut self.replication, self.clock.now());
+        if let Some(ticket) = self.flusher.take_request() {
             self.replication.handle_local_change(self.clock.now());
-            self.flushing = Some(ticket);
+            self.pending_flush = Some(ticket);
         }
         let now = self.clock.now();
         if now.monotonic >= self.replication.poll_timeout() {
@@ -183,32 +183,32 @@ impl Driver {
         // What waits in the core's outbox has not left either. And a request that waits since this node stood still is
         // answered when its peers have been.
         let is_flushed = !more_to_send && !self.replication.has_due() && self.replication.is_in_touch();
-        if let Some(ticket) = self.flushing.take_if(|_| is_flushed) {
-            self.flusher.flushed(ticket);
+        if let Some(ticket) = self.pending_flush.take_if(|_| is_flushed) {
+            self.flusher.complete(ticket);
         }
         let context = SyncContext {
             is_encrypted: self.transport.is_encrypted(),
             is_ready: self.readiness.is_ready(),
-            is_leaving: self.leaving.is_some(),
+            is_leaving: self.leave_reply.is_some(),
         };
         self.clients.check_barriers(&self.replication);
-        let more_records = self.clients.turn(&mut self.sender, context, now).await;
-        self.settle();
+        let more_records = self.clients.poll(&mut self.sender, context, now).await;
+        self.publish_state();
         more_received || more_to_send || more_records
     }
 
     /// What names show decides whether anybody is to be waited for.
-    pub(crate) fn look_at_discovery(&mut self) {
+    pub(crate) fn handle_discovery(&mut self) {
         let discovery = Arc::clone(&self.discovery.borrow_and_update());
         self.readiness
-            .shown_alone(discovery.shows_nobody_else && !self.listens);
+            .set_alone(discovery.lists_only_self && !self.starts_bounded);
         self.readiness
-            .shown_unlisted(discovery.is_unlisted, self.clock.monotonic());
-        self.escrow.handle_nodes_shown(discovery.nodes_shown);
+            .set_unlisted(discovery.is_unlisted, self.clock.monotonic());
+        self.escrow.handle_listed_nodes(discovery.listed_nodes);
     }
 
     fn receive(&mut self) -> bool {
-        for _ in 0..DATAGRAMS_PER_TURN_MAX {
+        for _ in 0..RECEIVE_BATCH_MAX {
             let now = self.clock.now();
             match self.receiver.receive(now.monotonic) {
                 Some(Received::Frame(frame)) => {
@@ -226,9 +226,9 @@ impl Driver {
                         self.transport.counters().queue_full.add(1);
                     }
                 }
-                Some(Received::Unproven(from)) => {
+                Some(Received::Unverified(from)) => {
                     // A full queue has other things to do: the next such message asks again.
-                    let _ = self.to_membership.try_send(MembershipCommand::Call(from));
+                    let _ = self.to_membership.try_send(MembershipCommand::Handshake(from));
                 }
                 Some(Received::Nothing) => {}
                 None => return false,
@@ -239,7 +239,7 @@ impl Driver {
 
     /// Sends what the core has ready: what leaves, and when, `weir_core::gossip` decides.
     async fn transmit(&mut self) -> bool {
-        for _ in 0..TRANSMITS_PER_TURN_MAX {
+        for _ in 0..SEND_BATCH_MAX {
             let Some(transmit) = self.replication.poll_transmit() else {
                 return false;
             };
@@ -249,26 +249,26 @@ impl Driver {
     }
 
     /// What follows from the state of the core after a turn.
-    fn settle(&mut self) {
+    fn publish_state(&mut self) {
         let now = self.clock.now();
-        if now.monotonic >= self.status_due {
-            self.status_due = now.monotonic + STATUS_INTERVAL;
+        if now.monotonic >= self.next_status_at {
+            self.next_status_at = now.monotonic + STATUS_INTERVAL;
             self.status.store(Arc::new(self.snapshot(now)));
             self.lease_health
                 .store(Arc::new(self.replication.lease_health(now)));
         }
         let replication = &self.replication;
-        let is_news = self.readiness.update(now.monotonic, || {
+        let became_ready = self.readiness.update(now.monotonic, || {
             replication.is_caught_up() && self.clients.sync.is_caught_up(now)
         });
-        if is_news && replication.misses_counts() {
+        if became_ready && replication.misses_counts() {
             warn!("initial counter sync incomplete; serving with some counts missing");
         }
-        if self.leaving.is_some()
+        if self.leave_reply.is_some()
             && replication.is_acknowledged()
-            && self.escrow.is_settled()
+            && self.escrow.can_exit()
             && self.clients.sync.is_acknowledged()
-            && let Some(acknowledged) = self.leaving.take()
+            && let Some(acknowledged) = self.leave_reply.take()
         {
             // A caller that stopped waiting leaves without the answer.
             let _ = acknowledged.send(());
@@ -290,7 +290,7 @@ impl Driver {
             sealing_key: envelope.key_id(),
             key_count: envelope.key_count(),
             caught_up: self.replication.is_caught_up(),
-            escrow: self.escrow.reading(),
+            escrow: self.escrow.stats(),
             audit: Arc::clone(self.replication.audit()),
             transfers: self.replication.transfer_stats(),
             malformed_records: view.malformed_records,
@@ -317,24 +317,24 @@ impl Driver {
                 let counts = rows.into_iter().map(|row| self.row_counts(row));
                 let _ = reply.send(counts.collect());
             }
-            DriverCommand::KeptRows(from, reply) => {
+            DriverCommand::SnapshotRows(from, reply) => {
                 let now = self.clock.now().wall;
-                let _ = reply.send(self.replication.kept_rows(from, KEPT_SLOTS, KEPT_WINDOW_MIN, now));
+                let _ = reply.send(self.replication.kept_rows(from, SNAPSHOT_BATCH, SNAPSHOT_WINDOW_MIN, now));
             }
             DriverCommand::Leave(acknowledged) => {
                 let now = self.clock.now();
                 self.escrow.leave(now);
                 self.replication.handle_leave(now);
-                self.leaving = Some(acknowledged);
+                self.leave_reply = Some(acknowledged);
             }
             DriverCommand::Survey(question, reply) => {
                 let question = question.map_or_else(Vec::new, |it| it.encode(self.transport.is_encrypted()));
-                self.clients.ask(question, reply, self.clock.now());
+                self.clients.start_survey(question, reply, self.clock.now());
             }
             DriverCommand::Answer(both) => {
                 let (inquiry, answer) = *both;
                 self.clients
-                    .answer(&inquiry, answer.encode(self.transport.is_encrypted()));
+                    .send_answer(&inquiry, answer.encode(self.transport.is_encrypted()));
             }
             DriverCommand::Roster(reply) => {
                 let _ = reply.send(self.escrow.status());

@@ -9,9 +9,9 @@ use tokio::sync::watch;
 pub(crate) struct Readiness {
     ready: watch::Sender<bool>,
     /// Nobody is there to be waited for, as far as discovery shows.
-    alone: bool,
+    is_alone: bool,
     /// Names are answered for, but not with this node yet.
-    unlisted: bool,
+    is_unlisted: bool,
     /// When DNS was last seen not to list this node. The wait for a peer starts there, because the first answer that lists
     /// the node also names its peers, which have yet to be called.
     unlisted_at: Duration,
@@ -23,14 +23,14 @@ pub(crate) struct Readiness {
 
 /// How many times as long a node waits for a peer while DNS does not list it: pods that start together are soon listed, but
 /// caches tell so late. Where DNS lists nobody who is not ready, this wait has to end by itself.
-const UNLISTED_GRACES: u32 = 4;
+const UNLISTED_FACTOR: u32 = 4;
 
 impl Readiness {
-    pub(crate) fn new(ready: watch::Sender<bool>, alone: bool, join_grace: Duration) -> Self {
+    pub(crate) fn new(ready: watch::Sender<bool>, is_alone: bool, join_grace: Duration) -> Self {
         Self {
             ready,
-            alone,
-            unlisted: false,
+            is_alone,
+            is_unlisted: false,
             unlisted_at: Duration::ZERO,
             join_grace,
             has_peers: false,
@@ -39,13 +39,13 @@ impl Readiness {
     }
 
     /// Discovery shows this node and nobody else, or somebody.
-    pub(crate) fn shown_alone(&mut self, alone: bool) {
-        self.alone = alone;
+    pub(crate) fn set_alone(&mut self, is_alone: bool) {
+        self.is_alone = is_alone;
     }
 
     /// Records whether the DNS answers omit this node at `now`.
-    pub(crate) fn shown_unlisted(&mut self, unlisted: bool, now: Duration) {
-        if std::mem::replace(&mut self.unlisted, unlisted) {
+    pub(crate) fn set_unlisted(&mut self, is_unlisted: bool, now: Duration) {
+        if std::mem::replace(&mut self.is_unlisted, is_unlisted) {
             self.unlisted_at = now;
         }
     }
@@ -55,7 +55,7 @@ impl Readiness {
     }
 
     /// Membership shows live peers, or none.
-    pub(crate) fn met_peers(&mut self, has_peers: bool) {
+    pub(crate) fn set_has_peers(&mut self, has_peers: bool) {
         self.has_peers = has_peers;
         self.has_met_peers |= has_peers;
     }
@@ -70,7 +70,7 @@ impl Readiness {
         let is_ready = if self.has_peers {
             is_caught_up()
         } else {
-            self.alone && !self.has_met_peers || now >= self.grace()
+            self.is_alone && !self.has_met_peers || now >= self.join_deadline()
         };
         if is_ready {
             self.ready.send_replace(true);
@@ -79,9 +79,9 @@ impl Readiness {
     }
 
     /// How long after its start a node that has met nobody counts alone.
-    fn grace(&self) -> Duration {
-        let longest = self.join_grace.saturating_mul(UNLISTED_GRACES);
-        if self.unlisted {
+    fn join_deadline(&self) -> Duration {
+        let longest = self.join_grace.saturating_mul(UNLISTED_FACTOR);
+        if self.is_unlisted {
             longest
         } else {
             self.unlisted_at.min(longest).saturating_add(self.join_grace)
@@ -95,9 +95,9 @@ mod tests {
 
     const GRACE: Duration = Duration::from_secs(3);
 
-    fn readiness(alone: bool) -> (Readiness, watch::Receiver<bool>) {
+    fn readiness(is_alone: bool) -> (Readiness, watch::Receiver<bool>) {
         let (sender, receiver) = watch::channel(false);
-        (Readiness::new(sender, alone, GRACE), receiver)
+        (Readiness::new(sender, is_alone, GRACE), receiver)
     }
 
     fn is_ready(
@@ -112,8 +112,8 @@ mod tests {
 
     #[test]
     fn a_node_without_seeds_is_ready_at_once_and_one_with_seeds_waits_out_its_grace() {
-        let (mut alone, seen) = readiness(true);
-        assert!(is_ready(&mut alone, &seen, Duration::ZERO, true));
+        let (mut is_alone, seen) = readiness(true);
+        assert!(is_ready(&mut is_alone, &seen, Duration::ZERO, true));
         let (mut seeded, seen) = readiness(false);
         let before = GRACE - Duration::from_millis(1);
         // Without a peer the core has nothing to catch up with, and says so.
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn a_node_that_dns_does_not_list_yet_waits_longer_but_not_for_ever() {
         let (mut node, seen) = readiness(false);
-        node.shown_unlisted(true, Duration::ZERO);
+        node.set_unlisted(true, Duration::ZERO);
         assert!(!is_ready(
             &mut node,
             &seen,
@@ -137,9 +137,9 @@ mod tests {
     #[test]
     fn a_node_that_dns_lists_late_has_the_whole_grace_to_meet_its_peers() {
         let (mut node, seen) = readiness(false);
-        node.shown_unlisted(true, Duration::ZERO);
-        node.shown_unlisted(false, 2 * GRACE);
-        node.shown_unlisted(false, 2 * GRACE + GRACE / 2);
+        node.set_unlisted(true, Duration::ZERO);
+        node.set_unlisted(false, 2 * GRACE);
+        node.set_unlisted(false, 2 * GRACE + GRACE / 2);
         let before = 3 * GRACE - Duration::from_millis(1);
         assert!(!is_ready(&mut node, &seen, before, true));
         assert!(is_ready(&mut node, &seen, 3 * GRACE, true));
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn a_node_that_met_a_peer_waits_for_its_counts_as_long_as_it_lives() {
         let (mut node, seen) = readiness(false);
-        node.met_peers(true);
+        node.set_has_peers(true);
         assert!(!is_ready(&mut node, &seen, GRACE * 9, false));
         assert!(is_ready(&mut node, &seen, GRACE * 9, true));
         assert!(
@@ -160,8 +160,8 @@ mod tests {
     #[test]
     fn a_node_whose_only_peer_vanished_waits_for_another_one_no_longer_than_for_the_first() {
         let (mut node, seen) = readiness(true);
-        node.met_peers(true);
-        node.met_peers(false);
+        node.set_has_peers(true);
+        node.set_has_peers(false);
         // What names show is outdated: somebody was there.
         assert!(!is_ready(
             &mut node,

@@ -9,17 +9,17 @@ use weir_core::{UnixMillis, Window};
 use weir_telemetry::clock::wall_clock;
 
 use super::History;
-use crate::driver::clients::Reply;
+use crate::driver::clients::SurveyReply;
 use crate::driver::event_loop::DriverCommand;
 use crate::membership::attributes;
 use crate::membership::task::MembershipCommand;
 use crate::{ClusterError, ClusterHandle, ClusterStatus};
 
 /// The losses that can shorten a report.
-const LOSSES: [CapacityLoss; 5] = [
+const COUNT_LOSSES: [CapacityLoss; 5] = [
     CapacityLoss::CounterEvicted,
-    CapacityLoss::CounterRefused,
-    CapacityLoss::WindowRefused,
+    CapacityLoss::CounterRejected,
+    CapacityLoss::WindowRejected,
     CapacityLoss::CountSaturated,
     CapacityLoss::ReplicaIgnored,
 ];
@@ -51,41 +51,41 @@ impl ClusterHandle {
         let others: Vec<_> = others
             .map(|(replica, text)| (replica, History::from_text(text.as_deref().unwrap_or_default())))
             .collect();
-        let adopt = |history: &mut History, held: &[&ReplicaId]| {
-            for (_, other) in others.iter().filter(|(replica, _)| held.contains(replica)) {
-                history.merge_held(other);
+        let merge = |history: &mut History, synced: &[&ReplicaId]| {
+            for (_, other) in others.iter().filter(|(replica, _)| synced.contains(replica)) {
+                history.merge_coverage(other);
             }
-            held.iter()
+            synced.iter()
                 .copied()
                 .chain(me)
-                .for_each(|replica| history.note_held(replica, now));
+                .for_each(|replica| history.record_synced(replica, now));
             history.compact(now);
         };
-        let has_news = {
+        let has_changes = {
             let mut history = self.history();
             others
                 .iter()
                 .for_each(|(_, other)| history.merge_losses(other, now));
-            self.observe(&mut history, &members, now);
-            adopt(&mut history, &[]);
+            self.record_losses(&mut history, &members, now);
+            merge(&mut history, &[]);
             let live = members.iter().filter(|member| member.live);
-            let mut at_best = history.clone();
-            adopt(
-                &mut at_best,
+            let mut best_case = history.clone();
+            merge(
+                &mut best_case,
                 &live.map(|member| &member.replica).collect::<Vec<_>>(),
             );
-            at_best != *history && !history.meters.is_empty()
+            best_case != *history && !history.meters.is_empty()
         };
         let mut replies = Vec::new();
-        if has_news || for_report {
+        if has_changes || for_report {
             let command = |reply| DriverCommand::Survey(None, reply);
             replies = self.query(&self.driver, command).await?;
         }
-        let (held, lacking): (Vec<_>, Vec<_>) =
-            replies.iter().partition(|it| matches!(it.1, Reply::Answered(_)));
+        let (synced, missing): (Vec<_>, Vec<_>) =
+            replies.iter().partition(|it| matches!(it.1, SurveyReply::Answered(_)));
         let text = {
             let mut history = self.history();
-            adopt(&mut history, &held.iter().map(|it| &it.0).collect::<Vec<_>>());
+            merge(&mut history, &synced.iter().map(|it| &it.0).collect::<Vec<_>>());
             // A cluster without reports gossips no details.
             match history.meters.is_empty() {
                 true => History::default().to_text(),
@@ -95,7 +95,7 @@ impl ClusterHandle {
         if published.as_ref() != Some(&text) {
             self.publish(attributes::HISTORY, text).await?;
         }
-        Ok(lacking.into_iter().map(|it| it.0.clone()).collect())
+        Ok(missing.into_iter().map(|it| it.0.clone()).collect())
     }
 
     /// Returns the reasons for which the report of `meter` may lack hits of `window`.
@@ -107,12 +107,12 @@ impl ClusterHandle {
     /// Returns the history of a snapshot that begins at `now`. This node counts nothing after one that `is_last`.
     pub(crate) fn history_for_disk(&self, is_last: bool, now: UnixMillis) -> History {
         let (members, status, mut history) = (self.members(), self.status(), self.history());
-        self.observe(&mut history, &members, now);
+        self.record_losses(&mut history, &members, now);
         history.compact(now);
         let live = members.iter().filter(|it| it.live && !(it.is_self && is_last));
-        let mut saved = history.for_disk(live.map(|it| (&it.replica, last_heard(it, &status, now))), now);
+        let mut saved = history.for_disk(live.map(|it| (&it.replica, last_seen(it, &status, now))), now);
         if let Some(me) = members.iter().find(|it| it.is_self && is_last) {
-            saved.note_finished(&me.replica, now);
+            saved.record_finished(&me.replica, now);
         }
         saved
     }
@@ -125,13 +125,13 @@ impl ClusterHandle {
     }
 
     /// Records the capacity losses of this node, and the `members` that have disappeared.
-    fn observe(&self, history: &mut History, members: &[Member], now: UnixMillis) {
+    fn record_losses(&self, history: &mut History, members: &[Member], now: UnixMillis) {
         let (losses, status) = (self.limiter.counters().losses(), self.status());
-        history.note_losses(LOSSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
+        history.record_losses(COUNT_LOSSES.into_iter().map(|loss| losses.total(loss)).sum(), now);
         for member in members.iter().filter(|member| !member.live) {
             match member.attributes.presence {
-                Presence::Left => history.note_finished(&member.replica, now),
-                _ => history.note_silent(&member.replica, last_heard(member, &status, now), now),
+                Presence::Left => history.record_finished(&member.replica, now),
+                _ => history.record_unreachable(&member.replica, last_seen(member, &status, now), now),
             }
         }
     }
@@ -142,7 +142,7 @@ impl ClusterHandle {
 }
 
 /// Returns the time of the last frame from `member`, or else of its start.
-fn last_heard(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
+fn last_seen(member: &Member, status: &ClusterStatus, now: UnixMillis) -> UnixMillis {
     let link = status.peers.iter().find(|peer| peer.replica == member.replica);
     match link.and_then(|link| link.last_heard) {
         Some(silence) => now.minus(silence),

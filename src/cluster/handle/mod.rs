@@ -12,10 +12,10 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use tokio::sync::{mpsc, oneshot, watch};
 use weir_core::bounded::EscrowStatus;
-use weir_core::clients::{Answer, Question};
+use weir_core::clients::{PeerReply, SurveyQuery};
 use weir_core::decide::Limiter;
 use weir_core::lease::LeaseHealth;
-use weir_core::membership::{LimitChanges, Member, ModeVersion, View};
+use weir_core::membership::{LimitChanges, Member, ModeVersion, ClusterView};
 use weir_core::readings::RowCounts;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
@@ -25,44 +25,44 @@ use weir_telemetry::problem::Problem;
 use super::ClusterError;
 use super::clock::Clock;
 use super::history::History;
-use super::snapshot::Store;
+use super::snapshot::SnapshotStore;
 use super::status::ClusterStatus;
 use crate::crypto::keyring::Keyring;
 use crate::crypto::seal::Envelope;
-use crate::driver::clients::{Inquiry, Replies};
-use crate::driver::event_loop::{DriverCommand, KeptRows};
+use crate::driver::clients::{PeerQuery, Replies};
+use crate::driver::event_loop::{DriverCommand, SnapshotRows};
 use crate::flusher::Flusher;
 use crate::membership::attributes;
-use crate::membership::task::{MembershipCommand, OlderReplicas};
+use crate::membership::task::{MembershipCommand, LegacyReplicas};
 
 /// Rows that one request for counts may name.
 const ROWS_MAX: usize = 1_000;
 
 /// How the gossip thread ended.
-pub(super) type GossipEnd = Result<(), Arc<str>>;
+pub(super) type GossipResult = Result<(), Arc<str>>;
 
 /// A running cluster shell. The gossip thread stops without a goodbye when the last handle is dropped;
 /// use [`ClusterHandle::leave`] to go in order.
 pub struct ClusterHandle {
     /// Only read, for snapshots. The released handle is unwind-safe.
     pub(super) limiter: AssertUnwindSafe<Arc<Limiter>>,
-    pub(super) store: Option<Arc<Store>>,
+    pub(super) store: Option<Arc<SnapshotStore>>,
     pub(super) history: Mutex<History>,
-    pub(super) older: OlderReplicas,
-    pub(super) inquiries: Mutex<Option<mpsc::Receiver<Inquiry>>>,
+    pub(super) legacy_replicas: LegacyReplicas,
+    pub(super) inquiries: Mutex<Option<mpsc::Receiver<PeerQuery>>>,
     pub(super) address: SocketAddr,
     pub(super) cluster_id: String,
     pub(super) envelope: Arc<ArcSwap<Envelope>>,
     pub(super) flusher: Flusher,
     pub(super) status: Arc<ArcSwap<ClusterStatus>>,
     pub(super) lease_health: Arc<ArcSwap<LeaseHealth>>,
-    pub(super) view: watch::Receiver<Arc<View>>,
+    pub(super) view: watch::Receiver<Arc<ClusterView>>,
     pub(super) mode: watch::Receiver<ModeVersion>,
-    pub(super) troubles: watch::Receiver<BTreeMap<ReplicaId, String>>,
+    pub(super) problems: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) credentials: watch::Receiver<BTreeMap<ReplicaId, String>>,
     pub(super) limits: watch::Receiver<Arc<LimitChanges>>,
     pub(super) ready: watch::Receiver<bool>,
-    pub(super) outcome: watch::Receiver<Option<GossipEnd>>,
+    pub(super) exit_result: watch::Receiver<Option<GossipResult>>,
     pub(super) membership: mpsc::Sender<MembershipCommand>,
     pub(super) driver: mpsc::Sender<DriverCommand>,
 }
@@ -222,13 +222,13 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`]; they are not told.
     pub async fn set_troubles(&self, text: String) -> Result<(), ClusterError> {
-        self.publish(attributes::TROUBLES, text).await
+        self.publish(attributes::PROBLEMS, text).await
     }
 
     /// What live nodes say goes wrong with them.
     #[must_use]
     pub fn troubles(&self) -> BTreeMap<ReplicaId, String> {
-        self.troubles.borrow().clone()
+        self.problems.borrow().clone()
     }
 
     /// Whether this node knows what one peer knew when it joined, or waited long enough for one. Once
@@ -251,7 +251,7 @@ impl ClusterHandle {
     pub async fn wait_ready(&self) -> Result<(), ClusterError> {
         let mut ready = self.ready.clone();
         let waited = ready.wait_for(|ready| *ready).await;
-        waited.map(drop).map_err(|_| self.stopped())
+        waited.map(drop).map_err(|_| self.stopped_error())
     }
 
     /// The counts of each of `rows` by replica, in the order given; at most 1,000 rows are answered.
@@ -269,14 +269,14 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
-    pub async fn survey(&self, question: Question) -> Result<Replies, ClusterError> {
+    pub async fn survey(&self, question: SurveyQuery) -> Result<Replies, ClusterError> {
         let command = |reply| DriverCommand::Survey(Some(Box::new(question)), reply);
         self.query(&self.driver, command).await
     }
 
     /// Returns the questions of peers to the first caller, which answers them with [`ClusterHandle::answer`].
     #[doc(hidden)]
-    pub fn take_inquiries(&self) -> Option<mpsc::Receiver<Inquiry>> {
+    pub fn take_inquiries(&self) -> Option<mpsc::Receiver<PeerQuery>> {
         let mut inquiries = self.inquiries.lock().unwrap_or_else(PoisonError::into_inner);
         inquiries.take()
     }
@@ -286,8 +286,8 @@ impl ClusterHandle {
     /// # Errors
     /// [`ClusterError::Stopped`].
     #[doc(hidden)]
-    pub async fn answer(&self, inquiry: Inquiry, answer: Answer) -> Result<(), ClusterError> {
-        self.ask_driver(DriverCommand::Answer(Box::new((inquiry, answer))))
+    pub async fn answer(&self, inquiry: PeerQuery, answer: PeerReply) -> Result<(), ClusterError> {
+        self.send_to_driver(DriverCommand::Answer(Box::new((inquiry, answer))))
             .await
     }
 
@@ -295,7 +295,7 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn peers_without_client_records(&self) -> Vec<ReplicaId> {
-        let (view, older) = (self.view.borrow(), self.older.load());
+        let (view, older) = (self.view.borrow(), self.legacy_replicas.load());
         let peers = view.peers.iter().map(|(replica, _)| replica);
         peers.filter(|replica| older.contains(replica)).cloned().collect()
     }
@@ -312,7 +312,7 @@ impl ClusterHandle {
         let limiter = Arc::clone(&self.limiter.0);
         let save = move || {
             let saved = store.save_changes(&limiter);
-            saved.inspect_err(|error| store.note_end(Some(error.to_string())))
+            saved.inspect_err(|error| store.record_result(Some(error.to_string())))
         };
         tokio::task::spawn_blocking(save).await?
     }
@@ -328,8 +328,8 @@ impl ClusterHandle {
     ///
     /// # Errors
     /// [`ClusterError::Stopped`].
-    pub(super) async fn kept_rows(&self, from: u32) -> Result<KeptRows, ClusterError> {
-        let command = |reply| DriverCommand::KeptRows(from, reply);
+    pub(super) async fn snapshot_rows(&self, from: u32) -> Result<SnapshotRows, ClusterError> {
+        let command = |reply| DriverCommand::SnapshotRows(from, reply);
         self.query(&self.driver, command).await
     }
 
@@ -361,11 +361,11 @@ impl ClusterHandle {
         self.query(&self.membership, MembershipCommand::MarkLeaving)
             .await?;
         let (acknowledged, is_acknowledged) = oneshot::channel();
-        self.ask_driver(DriverCommand::Leave(acknowledged)).await?;
+        self.send_to_driver(DriverCommand::Leave(acknowledged)).await?;
         let clock = Clock::start();
         let outcome = match tokio::time::timeout(deadline, is_acknowledged).await {
             Ok(Ok(())) => LeaveOutcome::Acknowledged,
-            Ok(Err(_)) => return Err(self.stopped()),
+            Ok(Err(_)) => return Err(self.stopped_error()),
             Err(_) => LeaveOutcome::TimedOut,
         };
         let status = self.status();
@@ -376,8 +376,8 @@ impl ClusterHandle {
         if outcome == LeaveOutcome::TimedOut && !is_handed_over {
             self.publish_unflushed().await?;
         }
-        let left = deadline.saturating_sub(clock.monotonic());
-        let depart = |reply| MembershipCommand::Depart(left, reply);
+        let remaining = deadline.saturating_sub(clock.monotonic());
+        let depart = |reply| MembershipCommand::Depart(remaining, reply);
         self.query(&self.membership, depart).await?;
         Ok(outcome)
     }
@@ -386,13 +386,13 @@ impl ClusterHandle {
     #[doc(hidden)]
     #[must_use]
     pub fn has_stopped(&self) -> bool {
-        self.outcome.borrow().is_some()
+        self.exit_result.borrow().is_some()
     }
 
     /// Resolves with the reason if the gossip thread fails; never if it ends because it was asked to.
     /// A node whose gossip thread has failed counts alone and should exit.
     pub async fn failed(&self) -> ClusterError {
-        let mut outcome = self.outcome.clone();
+        let mut outcome = self.exit_result.clone();
         let failed = outcome.wait_for(|outcome| matches!(outcome, Some(Err(_))));
         let reason = match failed.await.as_deref() {
             Ok(Some(Err(reason))) => Some(Arc::clone(reason)),
@@ -407,7 +407,7 @@ impl ClusterHandle {
     /// Publishes `value` under `key` of this node's membership state.
     async fn publish(&self, key: &'static str, value: String) -> Result<(), ClusterError> {
         let command = MembershipCommand::Publish(key, value);
-        self.membership.send(command).await.map_err(|_| self.stopped())
+        self.membership.send(command).await.map_err(|_| self.stopped_error())
     }
 
     /// Sends a command to a `task` of the gossip thread, and waits for its reply.
@@ -417,16 +417,16 @@ impl ClusterHandle {
         command: impl FnOnce(oneshot::Sender<T>) -> C,
     ) -> Result<T, ClusterError> {
         let (reply, answer) = oneshot::channel();
-        task.send(command(reply)).await.map_err(|_| self.stopped())?;
-        answer.await.map_err(|_| self.stopped())
+        task.send(command(reply)).await.map_err(|_| self.stopped_error())?;
+        answer.await.map_err(|_| self.stopped_error())
     }
 
-    async fn ask_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
-        self.driver.send(command).await.map_err(|_| self.stopped())
+    async fn send_to_driver(&self, command: DriverCommand) -> Result<(), ClusterError> {
+        self.driver.send(command).await.map_err(|_| self.stopped_error())
     }
 
-    fn stopped(&self) -> ClusterError {
-        ClusterError::Stopped(match &*self.outcome.borrow() {
+    fn stopped_error(&self) -> ClusterError {
+        ClusterError::Stopped(match &*self.exit_result.borrow() {
             Some(Err(reason)) => Arc::clone(reason),
             Some(Ok(())) => "this node has left the cluster".into(),
             None => "this node is shutting down".into(),

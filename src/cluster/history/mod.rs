@@ -25,7 +25,7 @@ const SETTLED_RUNS_MAX: usize = 128;
 /// An older snapshot may be a backup, or other nodes may have run since, so it does not vouch for the time after it.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// The hits of this time before a node was last heard may not have been sent: the longest `sync.tick`, and repair.
-const UNSENT: Duration = Duration::from_secs(15);
+const UNSENT_MARGIN: Duration = Duration::from_secs(15);
 const FOREVER: UnixMillis = UnixMillis(u64::MAX);
 
 /// See the module.
@@ -37,7 +37,7 @@ pub(crate) struct History {
     /// The reported windows of this node, each with the last time at which a gateway did not report it.
     pub(crate) meters: BTreeMap<String, UnixMillis>,
     /// The processes that have disappeared, by replica ID.
-    runs: BTreeMap<String, Run>,
+    runs: BTreeMap<String, ProcessRun>,
     /// The last time at which a counter table was full.
     evicted_at: UnixMillis,
     /// The last time at which a process that is not in `runs` stopped with unsent counts.
@@ -52,15 +52,15 @@ pub(crate) struct History {
 
 /// One process. Hits between the two times may be missing, and both merge by their maximum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Run {
+struct ProcessRun {
     /// Its counts have arrived up to this time.
     held: UnixMillis,
     /// It may have counted up to this time.
     end: UnixMillis,
 }
 
-impl Run {
-    fn is_lost(self) -> bool {
+impl ProcessRun {
+    fn has_gap(self) -> bool {
         self.held < self.end
     }
 }
@@ -88,10 +88,10 @@ impl History {
                 run.end = now.max(run.held.plus(Duration::from_millis(1)));
             }
         } else {
-            let end = valid_until.unwrap_or(saved_at).min(now).minus(UNSENT);
+            let end = valid_until.unwrap_or(saved_at).min(now).minus(UNSENT_MARGIN);
             self.covered.iter_mut().for_each(|it| it.1 = it.1.min(end));
             self.covered.push((now, FOREVER));
-            self.runs.retain(|_, run| run.is_lost() && run.end != FOREVER);
+            self.runs.retain(|_, run| run.has_gap() && run.end != FOREVER);
         }
         self.restored_until = Some(saved_at);
         self.compact(now);
@@ -107,7 +107,7 @@ impl History {
         let mut saved = self.clone();
         saved.covered.iter_mut().for_each(|it| it.1 = it.1.min(now));
         for (replica, held) in live {
-            saved.merge_run(replica.to_string(), Run { held, end: FOREVER });
+            saved.merge_run(replica.to_string(), ProcessRun { held, end: FOREVER });
         }
         saved
     }
@@ -133,7 +133,7 @@ impl History {
     }
 
     /// Notes the total of this node's capacity losses.
-    pub(crate) fn note_losses(&mut self, total: u64, now: UnixMillis) {
+    pub(crate) fn record_losses(&mut self, total: u64, now: UnixMillis) {
         if std::mem::replace(&mut self.losses, total) < total {
             // Rounded up, because each change is gossiped.
             self.evicted_at = self.evicted_at.max(UnixMillis(now.0.next_multiple_of(10_000)));
@@ -141,19 +141,19 @@ impl History {
     }
 
     /// Notes that `replica`, last heard at `held`, is unreachable.
-    pub(crate) fn note_silent(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
+    pub(crate) fn record_unreachable(&mut self, replica: &ReplicaId, held: UnixMillis, now: UnixMillis) {
         let known = self.runs.get(&replica.to_string()).copied().unwrap_or_default();
-        if !known.is_lost() && known.held != FOREVER {
+        if !known.has_gap() && known.held != FOREVER {
             let end = now.max(held.max(known.held).plus(Duration::from_millis(1)));
-            self.merge_run(replica.to_string(), Run { held, end });
+            self.merge_run(replica.to_string(), ProcessRun { held, end });
         }
     }
 
     /// Notes that the final counts of `replica` have arrived.
-    pub(crate) fn note_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
+    pub(crate) fn record_finished(&mut self, replica: &ReplicaId, now: UnixMillis) {
         let run = self.runs.entry(replica.to_string()).or_default();
         if run.held != FOREVER {
-            *run = Run {
+            *run = ProcessRun {
                 held: FOREVER,
                 end: now,
             };
@@ -161,11 +161,11 @@ impl History {
     }
 
     /// Notes that `replica` was alive at `time`, and that its counts have arrived.
-    pub(crate) fn note_held(&mut self, replica: &ReplicaId, time: UnixMillis) {
+    pub(crate) fn record_synced(&mut self, replica: &ReplicaId, time: UnixMillis) {
         if let Some(run) = self
             .runs
             .get_mut(&replica.to_string())
-            .filter(|run| run.is_lost())
+            .filter(|run| run.has_gap())
         {
             run.held = run.held.max(time);
         }
@@ -176,7 +176,7 @@ impl History {
         for (meter, at) in &mut self.meters {
             *at = other.meters.get(meter).copied().unwrap_or(now).max(*at);
         }
-        for (replica, run) in other.runs.iter().filter(|(_, run)| run.is_lost()) {
+        for (replica, run) in other.runs.iter().filter(|(_, run)| run.has_gap()) {
             self.merge_run(replica.clone(), *run);
         }
         self.evicted_at = self.evicted_at.max(other.evicted_at);
@@ -184,14 +184,14 @@ impl History {
     }
 
     /// Merges the rest of the history of a peer whose counts this node holds.
-    pub(crate) fn merge_held(&mut self, other: &Self) {
+    pub(crate) fn merge_coverage(&mut self, other: &Self) {
         self.covered.extend(&other.covered);
         for (replica, run) in &other.runs {
             self.merge_run(replica.clone(), *run);
         }
     }
 
-    fn merge_run(&mut self, replica: String, other: Run) {
+    fn merge_run(&mut self, replica: String, other: ProcessRun) {
         let run = self.runs.entry(replica).or_default();
         (run.held, run.end) = (run.held.max(other.held), run.end.max(other.end));
     }
@@ -211,7 +211,7 @@ impl History {
             .drain(..self.covered.len().saturating_sub(INTERVALS_MAX));
         let mut runs = Vec::from_iter(std::mem::take(&mut self.runs));
         runs.sort_by_key(|(_, run)| Reverse(run.end));
-        let (mut lost, mut settled): (Vec<_>, Vec<_>) = runs.into_iter().partition(|(_, run)| run.is_lost());
+        let (mut lost, mut settled): (Vec<_>, Vec<_>) = runs.into_iter().partition(|(_, run)| run.has_gap());
         if let Some((_, run)) = lost.get(LOST_RUNS_MAX) {
             self.unflushed_at = self.unflushed_at.max(run.end);
         }
@@ -249,8 +249,8 @@ impl History {
             )),
             None => gaps.push(format!("gaps are tracked for only {METERS_MAX} reported windows")),
         }
-        for (replica, run) in self.runs.iter().filter(|(_, run)| run.is_lost()) {
-            let (from, end) = (run.held.minus(UNSENT), run.end);
+        for (replica, run) in self.runs.iter().filter(|(_, run)| run.has_gap()) {
+            let (from, end) = (run.held.minus(UNSENT_MARGIN), run.end);
             if from < window.end && end > window.start {
                 let node = replica.rsplit_once('/').map_or(&**replica, |(node, _)| node);
                 gaps.push(format!(

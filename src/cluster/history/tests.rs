@@ -17,37 +17,37 @@ fn replica(node: &str, generation: u64) -> ReplicaId {
     }
 }
 
-fn metering(mut history: History, now: u64) -> History {
+fn with_meter(mut history: History, now: u64) -> History {
     history.set_meters(vec![METER.to_owned()], minute(now));
     history
 }
 
 fn started(now: u64) -> History {
-    metering(History::new(minute(now)), now)
+    with_meter(History::new(minute(now)), now)
 }
 
 fn restarted(saved: &History, now: u64) -> History {
-    metering(
+    with_meter(
         History::from_text(&saved.to_text()).resume(None, true, minute(now)),
         now,
     )
 }
 
 /// Returns the final snapshot of `me`, which has the `live` peers.
-fn stopped(history: &History, me: &ReplicaId, live: &[&ReplicaId], now: u64) -> History {
+fn final_snapshot(history: &History, me: &ReplicaId, live: &[&ReplicaId], now: u64) -> History {
     let mut saved = history.for_disk(live.iter().map(|peer| (*peer, minute(now))), minute(now));
-    saved.note_finished(me, minute(now));
+    saved.record_finished(me, minute(now));
     saved
 }
 
 fn merge(history: &mut History, other: &History, now: u64) {
     history.merge_losses(other, minute(now));
-    history.merge_held(other);
+    history.merge_coverage(other);
     history.compact(minute(now));
 }
 
 /// Returns those of the first six hours that have a gap.
-fn marked(history: &History) -> Vec<u64> {
+fn hours_with_gaps(history: &History) -> Vec<u64> {
     let window = |hour: u64| Window {
         start: minute(hour * 60),
         end: minute(hour * 60 + 60),
@@ -61,58 +61,58 @@ fn marked(history: &History) -> Vec<u64> {
 fn a_joining_node_vouches_for_the_past_only_with_the_counts_of_a_peer() {
     let (old, mut new) = (started(30), started(150));
     new.merge_losses(&old, minute(150));
-    assert_eq!((marked(&old), marked(&new)), (vec![0], vec![0, 1, 2]));
+    assert_eq!((hours_with_gaps(&old), hours_with_gaps(&new)), (vec![0], vec![0, 1, 2]));
     merge(&mut new, &old, 150);
-    assert_eq!(marked(&new), [0]);
+    assert_eq!(hours_with_gaps(&new), [0]);
 }
 
 #[test]
 fn a_crash_marks_its_window_and_a_partition_only_until_it_ends() {
     let (mut history, peer) = (started(0), replica("b", 1));
-    history.note_silent(&peer, minute(70), minute(71));
-    history.note_silent(&peer, minute(70), minute(125));
-    assert_eq!(marked(&history), [1]);
+    history.record_unreachable(&peer, minute(70), minute(71));
+    history.record_unreachable(&peer, minute(70), minute(125));
+    assert_eq!(hours_with_gaps(&history), [1]);
     assert_eq!(
-        marked(&restarted(&stopped(&history, &replica("a", 1), &[], 190), 191)),
+        hours_with_gaps(&restarted(&final_snapshot(&history, &replica("a", 1), &[], 190), 191)),
         [1]
     );
     let stale = history.clone();
-    history.note_held(&peer, minute(130));
+    history.record_synced(&peer, minute(130));
     merge(&mut history, &stale, 130);
-    assert_eq!(marked(&history), [0; 0]);
-    history.note_silent(&peer, minute(200), minute(201));
-    assert_eq!(marked(&history), [3]);
+    assert_eq!(hours_with_gaps(&history), [0; 0]);
+    history.record_unreachable(&peer, minute(200), minute(201));
+    assert_eq!(hours_with_gaps(&history), [3]);
 }
 
 #[test]
 fn a_stop_of_all_nodes_is_complete_only_with_all_final_snapshots() {
     let (a, b) = (replica("a", 1), replica("b", 1));
-    let mut history = restarted(&stopped(&started(0), &a, &[&b], 110), 130);
-    assert_eq!(marked(&history), [1, 2]);
+    let mut history = restarted(&final_snapshot(&started(0), &a, &[&b], 110), 130);
+    assert_eq!(hours_with_gaps(&history), [1, 2]);
     let crashed = started(0).for_disk([(&a, minute(109)), (&b, minute(109))], minute(109));
     merge(&mut history, &restarted(&crashed, 130), 130);
-    assert_eq!(marked(&history), [1, 2]);
+    assert_eq!(hours_with_gaps(&history), [1, 2]);
     merge(
         &mut history,
-        &restarted(&stopped(&started(0), &b, &[&a], 110), 130),
+        &restarted(&final_snapshot(&started(0), &b, &[&a], 110), 130),
         130,
     );
-    assert_eq!(marked(&history), [0; 0]);
+    assert_eq!(hours_with_gaps(&history), [0; 0]);
 }
 
 #[test]
 fn an_old_replaced_or_recovered_snapshot_leaves_a_gap_unless_a_peer_kept_running() {
-    let saved = stopped(&started(0), &replica("a", 1), &[], 130);
-    assert_eq!(marked(&restarted(&saved, 190)), [0; 0]);
-    let resumed = |until, is_intact| metering(saved.clone().resume(until, is_intact, minute(140)), 140);
+    let saved = final_snapshot(&started(0), &replica("a", 1), &[], 130);
+    assert_eq!(hours_with_gaps(&restarted(&saved, 190)), [0; 0]);
+    let resumed = |until, is_intact| with_meter(saved.clone().resume(until, is_intact, minute(140)), 140);
     for (mut history, hours) in [
         (restarted(&saved, 191), vec![2, 3]),
         (resumed(Some(minute(70)), true), vec![1, 2]),
         (resumed(None, false), vec![2]),
     ] {
-        assert_eq!(marked(&history), hours);
+        assert_eq!(hours_with_gaps(&history), hours);
         merge(&mut history, &started(0), 191);
-        assert_eq!(marked(&history), [0; 0]);
+        assert_eq!(hours_with_gaps(&history), [0; 0]);
     }
 }
 
@@ -120,23 +120,23 @@ fn an_old_replaced_or_recovered_snapshot_leaves_a_gap_unless_a_peer_kept_running
 fn a_window_is_marked_if_any_node_did_not_report_it_throughout() {
     let mut unreported = History::new(minute(0));
     unreported.set_meters(Vec::new(), minute(0));
-    assert_eq!(marked(&metering(unreported.clone(), 70)), [0, 1]);
+    assert_eq!(hours_with_gaps(&with_meter(unreported.clone(), 70)), [0, 1]);
     assert_eq!(
-        marked(&restarted(&stopped(&unreported, &replica("a", 1), &[], 70), 75)),
+        hours_with_gaps(&restarted(&final_snapshot(&unreported, &replica("a", 1), &[], 70), 75)),
         [0, 1]
     );
     let mut peer = started(0);
     merge(&mut peer, &unreported, 130);
-    assert_eq!(marked(&peer), [0, 1, 2]);
+    assert_eq!(hours_with_gaps(&peer), [0, 1, 2]);
 }
 
 #[test]
 fn a_full_table_marks_every_window_that_had_begun() {
     let (mut history, mut peer) = (started(0), started(0));
-    peer.note_losses(3, minute(70));
-    peer.note_losses(3, minute(200));
+    peer.record_losses(3, minute(70));
+    peer.record_losses(3, minute(200));
     history.merge_losses(&peer, minute(200));
-    assert_eq!(marked(&history), [0, 1]);
+    assert_eq!(hours_with_gaps(&history), [0, 1]);
 }
 
 #[test]
@@ -144,22 +144,22 @@ fn the_bounds_keep_the_text_short_and_never_clear_a_gap() {
     let (mut random, mut history) = (StdRng::seed_from_u64(1), History::new(minute(0)));
     let meters = (0..2 * METERS_MAX).map(|at| format!("{at:016x}{at:016x}"));
     history.set_meters([METER.to_owned()].into_iter().chain(meters).collect(), minute(0));
-    history.note_silent(&replica("first", 1), minute(10), minute(11));
+    history.record_unreachable(&replica("first", 1), minute(10), minute(11));
     for generation in 0..1_000 {
         let (replica, now) = (replica(&"n".repeat(64), u64::MAX - generation), minute(300));
         match random.random_bool(0.5) {
-            true => history.note_silent(&replica, minute(299), now),
-            false => history.note_finished(&replica, now),
+            true => history.record_unreachable(&replica, minute(299), now),
+            false => history.record_finished(&replica, now),
         }
         history.compact(now);
     }
-    assert!(history.to_text().len() < BYTES_MAX && marked(&history).contains(&0));
+    assert!(history.to_text().len() < BYTES_MAX && hours_with_gaps(&history).contains(&0));
 }
 
 #[test]
 fn no_text_of_a_peer_causes_a_panic() {
     let mut history = started(0);
-    history.note_silent(&replica("b", 1), minute(70), minute(71));
+    history.record_unreachable(&replica("b", 1), minute(70), minute(71));
     let (mut random, text) = (StdRng::seed_from_u64(1), history.to_text());
     for _ in 0..2_000 {
         let at = random.random_range(0..text.len());
@@ -171,7 +171,7 @@ fn no_text_of_a_peer_causes_a_panic() {
         );
         let mut merged = history.clone();
         merge(&mut merged, &History::from_text(&changed), 100);
-        merged.note_silent(&replica("b", 1), minute(100), minute(101));
-        assert!(!merged.covered.is_empty() && marked(&merged).len() <= 6);
+        merged.record_unreachable(&replica("b", 1), minute(100), minute(101));
+        assert!(!merged.covered.is_empty() && hours_with_gaps(&merged).len() <= 6);
     }
 }

@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 
 use weir_core::membership::{Attributes, Presence};
 
-/// Key of the newest sync mode, as [`Announcement`](weir_core::membership::Announcement) writes it.
+/// Key of the newest sync mode, as [`ModeAnnouncement`](weir_core::membership::ModeAnnouncement) writes it.
 pub(crate) const MODE: &str = "mode";
 /// Key of the leaving mark.
 pub(crate) const PRESENCE: &str = "leaving";
 
 /// Key of the roster record, and of the estate record.
 pub(crate) const ROSTER: &str = "roster";
-pub(crate) const ESTATE: &str = "estate";
+pub(crate) const HANDOFF: &str = "estate";
 /// Key of what was changed of limits, as [`LimitChanges`](weir_core::membership::LimitChanges) writes it.
 pub(crate) const LIMITS: &str = "limits";
 
@@ -21,11 +21,11 @@ pub(crate) const LIMITS: &str = "limits";
 pub(crate) const READY: &str = "ready";
 
 /// Key of what goes wrong on a node, and the most bytes of it that are kept.
-pub(crate) const TROUBLES: &str = "troubles";
-pub(crate) const TROUBLES_BYTES_MAX: usize = 8 << 10;
+pub(crate) const PROBLEMS: &str = "troubles";
+pub(crate) const PROBLEMS_BYTES_MAX: usize = 8 << 10;
 
 /// Key by which a node says that it numbers its datagrams, whatever the value. The first release did not.
-pub(crate) const NUMBERED: &str = "numbered";
+pub(crate) const SEQUENCED: &str = "numbered";
 
 /// Key by which a node says that it replicates the records of single clients, whatever the value.
 pub(crate) const CLIENTS: &str = "clients";
@@ -47,14 +47,14 @@ const TEXT_BYTES_MAX: usize = 64;
 /// Longest text under [`READY`] that is read: all reasons that there are, twice.
 const REASONS_BYTES_MAX: usize = 512;
 /// What stands between reasons.
-const BETWEEN_REASONS: &str = "; ";
+const REASON_SEPARATOR: &str = "; ";
 /// Most listeners that are told, and kept of a peer.
 const LISTENERS_MAX: usize = 16;
 
 /// The key-values that say `attributes`.
 pub(crate) fn to_key_values(attributes: &Attributes) -> Vec<(String, String)> {
     let values = [
-        (NUMBERED, Some("yes".to_owned())),
+        (SEQUENCED, Some("yes".to_owned())),
         (CLIENTS, Some("1".to_owned())),
         (HISTORY, Some(String::new())),
         (VERSION, Some(attributes.version.clone())),
@@ -125,17 +125,17 @@ pub(crate) fn presence_value(presence: Presence) -> String {
 }
 
 /// The value under [`READY`].
-pub(crate) fn ready_value(missing: &[String]) -> String {
-    match missing {
+pub(crate) fn ready_value(reasons: &[String]) -> String {
+    match reasons {
         [] => "yes".to_owned(),
-        _ => missing.join(BETWEEN_REASONS),
+        _ => reasons.join(REASON_SEPARATOR),
     }
 }
 
 /// Reads it back; `None` where it is too long.
 pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
     let reasons = value
-        .split(BETWEEN_REASONS)
+        .split(REASON_SEPARATOR)
         .filter(|reason| !matches!(*reason, "yes" | ""));
     (value.len() <= REASONS_BYTES_MAX).then(|| reasons.map(str::to_owned).collect())
 }
@@ -144,7 +144,7 @@ pub(crate) fn read_ready(value: &str) -> Option<Vec<String>> {
 mod tests {
     use std::collections::HashMap;
 
-    use weir_core::membership::{Announcement, ModeVersion};
+    use weir_core::membership::{ModeAnnouncement, ModeVersion};
     use weir_core::{SyncMode, UnixMillis};
 
     use super::*;
@@ -154,7 +154,7 @@ mod tests {
         let attributes = Attributes {
             version: "0.1.0".to_owned(),
             config_digest: "0123456789abcdef".to_owned(),
-            mode: Some(Announcement::of(
+            mode: Some(ModeAnnouncement::of(
                 ModeVersion::configured(SyncMode::Local).next(SyncMode::Bounded, UnixMillis(0)),
             )),
             admin: Some(([127, 0, 0, 1], 8001).into()),

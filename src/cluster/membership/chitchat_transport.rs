@@ -17,7 +17,7 @@ use weir_core::table::CapacityLoss;
 use weir_telemetry::log::debug;
 
 use super::departure_receipts::Receipts;
-use super::handshake_filter::Handshakes;
+use super::handshake_filter::HandshakeFilter;
 use super::member_limit;
 use crate::clock::Clock;
 use crate::transport::socket::Sender;
@@ -33,12 +33,12 @@ const EMPTY_ACK: [u8; 5] = [0x53, 0xb0, 0, 2, 0];
 pub(crate) type InboxMessage = (SocketAddr, Vec<u8>);
 
 /// The state of chitchat, which exists only after its socket.
-type Members = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
+type ChitchatCell = Arc<OnceLock<Arc<tokio::sync::Mutex<Chitchat>>>>;
 
 /// Hands chitchat its only socket.
 pub(crate) struct GossipTransport {
     socket: Mutex<Option<GossipSocket>>,
-    members: Members,
+    chitchat: ChitchatCell,
     pub(crate) receipts: Receipts,
 }
 
@@ -46,31 +46,31 @@ impl GossipTransport {
     pub(crate) fn new(
         sender: Sender,
         inbox: mpsc::Receiver<InboxMessage>,
-        handshakes: Handshakes,
+        handshakes: HandshakeFilter,
         clock: Clock,
         counters: Arc<Counters>,
     ) -> Self {
-        let (members, receipts) = (Members::default(), Receipts::default());
+        let (members, receipts) = (ChitchatCell::default(), Receipts::default());
         let socket = GossipSocket {
             sender,
             inbox,
             handshakes,
             clock,
-            members: Arc::clone(&members),
+            chitchat: Arc::clone(&members),
             receipts: receipts.clone(),
             counters,
             outgoing: Vec::new(),
         };
         Self {
             socket: Mutex::new(Some(socket)),
-            members,
+            chitchat: members,
             receipts,
         }
     }
 
     /// Bounds the member list of `chitchat`. Until this is called, incoming messages are dropped.
-    pub(crate) fn bound_members(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
-        self.members.get_or_init(|| chitchat);
+    pub(crate) fn limit_members(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
+        self.chitchat.get_or_init(|| chitchat);
     }
 }
 
@@ -88,9 +88,9 @@ impl ChitchatTransport for GossipTransport {
 struct GossipSocket {
     sender: Sender,
     inbox: mpsc::Receiver<InboxMessage>,
-    handshakes: Handshakes,
+    handshakes: HandshakeFilter,
     clock: Clock,
-    members: Members,
+    chitchat: ChitchatCell,
     receipts: Receipts,
     counters: Arc<Counters>,
     outgoing: Vec<u8>,
@@ -100,7 +100,7 @@ impl GossipSocket {
     /// Returns the message in `bytes`, without the members that there is no room for.
     fn accept(&self, bytes: &mut Vec<u8>) -> Option<ChitchatMessage> {
         // Its other users run on this thread, and do not hold the lock across an await.
-        let chitchat = self.members.get()?.try_lock().ok()?;
+        let chitchat = self.chitchat.get()?.try_lock().ok()?;
         let members = chitchat.node_states();
         let used_bytes = member_limit::digest_bytes(members.keys());
         let removed = member_limit::remove_excess(bytes, used_bytes, |id| members.contains_key(id))?;
@@ -118,8 +118,8 @@ impl Socket for GossipSocket {
         if is_handshake && !self.handshakes.is_needed(to, self.clock.monotonic()) {
             return Ok(());
         }
-        if has_news(&message) {
-            self.handshakes.note_news(self.clock.monotonic());
+        if has_changes(&message) {
+            self.handshakes.record_change(self.clock.monotonic());
         } else if matches!(
             message,
             ChitchatMessage::SynAck { .. } | ChitchatMessage::Ack { .. }
@@ -146,11 +146,11 @@ impl Socket for GossipSocket {
             if let Some(message) = self.accept(&mut bytes) {
                 let now = self.clock.monotonic();
                 match message {
-                    ChitchatMessage::Syn { .. } => self.handshakes.begun_by(from, now),
-                    _ => self.handshakes.answered_by(from, now),
+                    ChitchatMessage::Syn { .. } => self.handshakes.record_syn(from, now),
+                    _ => self.handshakes.record_reply(from, now),
                 }
-                if has_news(&message) {
-                    self.handshakes.note_news(now);
+                if has_changes(&message) {
+                    self.handshakes.record_change(now);
                 }
                 return Ok((from, message));
             }
@@ -160,7 +160,7 @@ impl Socket for GossipSocket {
 }
 
 /// Whether `message` tells more than who lives. A delta without anything is the byte that ends it.
-fn has_news(message: &ChitchatMessage) -> bool {
+fn has_changes(message: &ChitchatMessage) -> bool {
     matches!(message, ChitchatMessage::SynAck { delta, .. } | ChitchatMessage::Ack { delta } if delta.serialized_len() > 1)
 }
 

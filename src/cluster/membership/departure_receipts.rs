@@ -24,8 +24,8 @@ impl Receipts {
     }
 
     /// Returns whether there is a receipt from a peer that `counts`.
-    pub(crate) fn any(&self, counts: impl Fn(SocketAddr) -> bool) -> bool {
-        self.lock().iter().flatten().any(|peer| counts(*peer))
+    pub(crate) fn any(&self, is_eligible: impl Fn(SocketAddr) -> bool) -> bool {
+        self.lock().iter().flatten().any(|peer| is_eligible(*peer))
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<HashSet<SocketAddr>>> {

@@ -28,9 +28,9 @@ pub(crate) fn remove_excess(
     used_bytes: usize,
     is_known: impl Fn(&ChitchatId) -> bool,
 ) -> Option<u16> {
-    let mut room = DIGEST_BYTES_MAX.saturating_sub(used_bytes);
+    let mut remaining = DIGEST_BYTES_MAX.saturating_sub(used_bytes);
     let (&kind, mut rest) = message.strip_prefix(&MAGIC)?.split_first()?;
-    if message.len() <= room || !matches!(kind, SYN | SYN_ACK) {
+    if message.len() <= remaining || !matches!(kind, SYN | SYN_ACK) {
         return Some(0);
     }
     let listed = u16::deserialize(&mut rest).ok()?;
@@ -41,8 +41,8 @@ pub(crate) fn remove_excess(
         rest = rest.get(VERSIONS_BYTES..)?;
         let entry = start.get(..start.len() - rest.len())?;
         let added_bytes = if is_known(&id) { 0 } else { entry.len() };
-        if added_bytes <= room {
-            room -= added_bytes;
+        if added_bytes <= remaining {
+            remaining -= added_bytes;
             entries.extend_from_slice(entry);
         } else {
             removed += 1;

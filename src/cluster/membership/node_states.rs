@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 
 use chitchat::{Chitchat, ChitchatId, NodeState};
-use weir_core::membership::{Attributes, Sighting};
+use weir_core::membership::{Attributes, MemberReport};
 use weir_core::replica::{Generation, ReplicaId};
 use weir_telemetry::log::debug;
 
 use super::attributes;
 use super::record_cache::PeerRecords;
 
-pub(super) fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<Sighting> {
+pub(super) fn read_members(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<MemberReport> {
     let live: std::collections::HashSet<&ChitchatId> = chitchat.live_nodes().collect();
     let states = chitchat.node_states().iter();
     let seen: Vec<_> = states
-        .filter_map(|(id, state)| sighting(id, state, live.contains(id), records))
+        .filter_map(|(id, state)| read_member(id, state, live.contains(id), records))
         .collect();
     let known: std::collections::HashSet<&ReplicaId> = seen.iter().map(|seen| &seen.replica).collect();
     records.retain(|replica| known.contains(replica));
@@ -22,16 +22,16 @@ pub(super) fn sightings(chitchat: &Chitchat, records: &mut PeerRecords) -> Vec<S
 }
 
 /// What live nodes say under `key`, as far as it can be `read`.
-pub(super) fn told<T>(
+pub(super) fn live_values<T>(
     chitchat: &Chitchat,
     key: &str,
     read: impl Fn(&str) -> Option<T>,
 ) -> BTreeMap<ReplicaId, T> {
-    let told = chitchat.live_nodes().filter_map(|id| {
-        let told = chitchat.node_state(id)?.get(key)?;
-        Some((replica_of(id)?, read(told)?))
+    let value = chitchat.live_nodes().filter_map(|id| {
+        let value = chitchat.node_state(id)?.get(key)?;
+        Some((replica_of(id)?, read(value)?))
     });
-    told.collect()
+    value.collect()
 }
 
 /// Returns the history of each known gateway that has published one, or `None` if its version has none.
@@ -52,7 +52,7 @@ fn replica_of(id: &ChitchatId) -> Option<ReplicaId> {
     })
 }
 
-fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<Sighting> {
+fn read_member(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRecords) -> Option<MemberReport> {
     let Some(replica) = replica_of(id) else {
         debug!(id = ?id, "ignoring member with an invalid node ID");
         return None;
@@ -67,16 +67,16 @@ fn sighting(id: &ChitchatId, state: &NodeState, live: bool, records: &mut PeerRe
     };
     let attributes = Attributes {
         roster: records.roster(&replica, versioned(attributes::ROSTER)),
-        estate: records.estate(&replica, versioned(attributes::ESTATE)),
+        estate: records.handoff(&replica, versioned(attributes::HANDOFF)),
         limits: records.limits(&replica, versioned(attributes::LIMITS)),
         ..attributes::from_key_values(|key| state.get(key))
     };
-    Some(Sighting {
+    Some(MemberReport {
         replica,
         address: id.gossip_advertise_addr,
         live,
         // What is published first is heard first: who is known to number nothing has said all it says of that.
-        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::NUMBERED).is_none(),
+        is_unnumbered: state.get(attributes::VERSION).is_some() && state.get(attributes::SEQUENCED).is_none(),
         attributes,
     })
 }

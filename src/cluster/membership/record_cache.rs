@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weir_core::bounded::{EstateRecord, RosterRecord};
+use weir_core::bounded::{HandoffRecord, RosterRecord};
 use weir_core::membership::LimitChanges;
 use weir_core::replica::ReplicaId;
 use weir_telemetry::log::debug;
@@ -16,15 +16,15 @@ pub(crate) type Versioned<'a> = Option<(u64, &'a str)>;
 /// What was read of each replica.
 #[derive(Debug, Default)]
 pub(crate) struct PeerRecords {
-    rosters: BTreeMap<ReplicaId, LastRead<RosterRecord>>,
-    estates: BTreeMap<ReplicaId, LastRead<EstateRecord>>,
-    limits: BTreeMap<ReplicaId, LastRead<LimitChanges>>,
+    rosters: BTreeMap<ReplicaId, CachedRecord<RosterRecord>>,
+    handoffs: BTreeMap<ReplicaId, CachedRecord<HandoffRecord>>,
+    limits: BTreeMap<ReplicaId, CachedRecord<LimitChanges>>,
     malformed: u64,
 }
 
 /// A value of some version, and the record in it or in the last one that could be read.
 #[derive(Debug)]
-struct LastRead<T> {
+struct CachedRecord<T> {
     version: u64,
     record: Option<Arc<T>>,
 }
@@ -33,25 +33,25 @@ impl PeerRecords {
     /// The roster record in `value`; where that cannot be read, the one before it.
     pub(crate) fn roster(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<RosterRecord>> {
         let parse = |text: &str| RosterRecord::from_text(text).map_err(|error| error.to_string());
-        read(&mut self.rosters, owner, value, parse, &mut self.malformed)
+        get_or_parse(&mut self.rosters, owner, value, parse, &mut self.malformed)
     }
 
     /// As [`PeerRecords::roster`], of estate records.
-    pub(crate) fn estate(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<EstateRecord>> {
-        let parse = |text: &str| EstateRecord::from_text(text).map_err(|error| error.to_string());
-        read(&mut self.estates, owner, value, parse, &mut self.malformed)
+    pub(crate) fn handoff(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<HandoffRecord>> {
+        let parse = |text: &str| HandoffRecord::from_text(text).map_err(|error| error.to_string());
+        get_or_parse(&mut self.handoffs, owner, value, parse, &mut self.malformed)
     }
 
     /// As [`PeerRecords::roster`], of changed limits.
     pub(crate) fn limits(&mut self, owner: &ReplicaId, value: Versioned<'_>) -> Option<Arc<LimitChanges>> {
         let parse = LimitChanges::from_text;
-        read(&mut self.limits, owner, value, parse, &mut self.malformed)
+        get_or_parse(&mut self.limits, owner, value, parse, &mut self.malformed)
     }
 
     /// Forgets all replicas but those that are `known`.
     pub(crate) fn retain(&mut self, known: impl Fn(&ReplicaId) -> bool) {
         self.rosters.retain(|replica, _| known(replica));
-        self.estates.retain(|replica, _| known(replica));
+        self.handoffs.retain(|replica, _| known(replica));
         self.limits.retain(|replica, _| known(replica));
     }
 
@@ -61,30 +61,30 @@ impl PeerRecords {
     }
 }
 
-fn read<T>(
-    known: &mut BTreeMap<ReplicaId, LastRead<T>>,
+fn get_or_parse<T>(
+    cache: &mut BTreeMap<ReplicaId, CachedRecord<T>>,
     owner: &ReplicaId,
     value: Versioned<'_>,
     parse: impl FnOnce(&str) -> Result<T, String>,
     malformed: &mut u64,
 ) -> Option<Arc<T>> {
     let (version, text) = value?;
-    if let Some(read) = known.get(owner).filter(|read| read.version == version) {
-        return read.record.clone();
+    if let Some(cached) = cache.get(owner).filter(|cached| cached.version == version) {
+        return cached.record.clone();
     }
     let record = match parse(text) {
         Ok(record) => Some(Arc::new(record)),
         Err(error) => {
             debug!(replica = %owner, %error, "ignoring invalid record from peer");
             *malformed += 1;
-            known.get(owner).and_then(|read| read.record.clone())
+            cache.get(owner).and_then(|cached| cached.record.clone())
         }
     };
-    let read = LastRead {
+    let cached = CachedRecord {
         version,
         record: record.clone(),
     };
-    known.insert(owner.clone(), read);
+    cache.insert(owner.clone(), cached);
     record
 }
 
@@ -117,9 +117,9 @@ mod tests {
                 .version,
             8
         );
-        assert_eq!(records.estate(&owner, Some((6, "[]"))), None);
+        assert_eq!(records.handoff(&owner, Some((6, "[]"))), None);
         records.retain(|_| false);
         assert_eq!(records.malformed(), 2);
-        assert!(records.rosters.is_empty() && records.estates.is_empty());
+        assert!(records.rosters.is_empty() && records.handoffs.is_empty());
     }
 }

@@ -12,10 +12,10 @@ use chitchat::{
     ChitchatConfig, ChitchatHandle, ChitchatId, FailureDetectorConfig, ListenerHandle, spawn_chitchat,
 };
 use tokio::sync::{Notify, mpsc, oneshot, watch};
-use weir_config::has_other_identities;
+use weir_config::identity_keys_differ;
 use weir_core::decide::Limiter;
 use weir_core::membership::{
-    Announcement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, View,
+    ModeAnnouncement, Attributes, ChangeError, LimitChanges, Member, MemberTable, ModeVersion, Presence, ClusterView,
 };
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::{SyncMode, UnixMillis, Windows};
@@ -24,8 +24,8 @@ use weir_telemetry::log::{debug, error, info, warn};
 use super::attributes;
 use super::chitchat_transport::GossipTransport;
 use super::departure_receipts::Receipts;
-use super::handshake_filter::Calls;
-use super::node_states::{histories, sightings, told};
+use super::handshake_filter::FilterBypass;
+use super::node_states::{histories, read_members, live_values};
 use super::record_cache::PeerRecords;
 use crate::clock::Clock;
 use crate::flusher::Flusher;
@@ -46,7 +46,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// How many peers are told at once of something that should not wait for the next round; they tell on.
 const URGENT_PEERS_MAX: usize = 32;
 /// The time between the handshakes of a departing node: several round trips on a local network.
-const LINGER: Duration = Duration::from_millis(100);
+const DEPART_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What the rest of the node asks of membership.
 pub(crate) enum MembershipCommand {
@@ -61,7 +61,7 @@ pub(crate) enum MembershipCommand {
         oneshot::Sender<Result<(), ChangeError>>,
     ),
     /// Begin a handshake with whoever is there.
-    Call(SocketAddr),
+    Handshake(SocketAddr),
     /// Publish a value under a key of [`attributes`], and tell peers at once.
     Publish(&'static str, String),
     /// Return the history of each known gateway that has published one, or `None` if its version has none.
@@ -86,30 +86,30 @@ pub(crate) struct MembershipConfig {
 pub(crate) struct Membership {
     chitchat: Arc<ChitchatHandle>,
     table: MemberTable,
-    ports: MembershipPorts,
+    channels: MembershipChannels,
     me: NodeId,
     limiter: Arc<Limiter>,
     flusher: Flusher,
     clock: Clock,
-    handshakes: Calls,
+    bypass: FilterBypass,
     receipts: Receipts,
     /// What this node says of the mode.
-    announced: Announcement,
+    announced: ModeAnnouncement,
     records: PeerRecords,
     /// How often somebody who is missing was to be called.
-    calls: usize,
-    heard: Arc<Notify>,
+    probe_index: usize,
+    changed: Arc<Notify>,
     // Unsubscribe when dropped.
     _listeners: [ListenerHandle; 4],
 }
 
 /// The channels between membership and the rest.
-pub(crate) struct MembershipPorts {
+pub(crate) struct MembershipChannels {
     pub(crate) mode: watch::Sender<ModeVersion>,
     pub(crate) limits: watch::Sender<Arc<LimitChanges>>,
-    pub(crate) view: watch::Sender<Arc<View>>,
-    pub(crate) older: OlderReplicas,
-    pub(crate) troubles: watch::Sender<BTreeMap<ReplicaId, String>>,
+    pub(crate) view: watch::Sender<Arc<ClusterView>>,
+    pub(crate) legacy_replicas: LegacyReplicas,
+    pub(crate) problems: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(crate) credentials: watch::Sender<BTreeMap<ReplicaId, String>>,
     pub(crate) commands: mpsc::Receiver<MembershipCommand>,
 }
@@ -124,25 +124,25 @@ impl Membership {
     pub(crate) async fn start(
         config: MembershipConfig,
         transport: GossipTransport,
-        ports: MembershipPorts,
+        channels: MembershipChannels,
         limiter: Arc<Limiter>,
         flusher: Flusher,
-        (clock, handshakes): (Clock, Calls),
+        (clock, bypass): (Clock, FilterBypass),
     ) -> Result<Self, MembershipStopped> {
         let published = attributes::to_key_values(&config.attributes);
         let handle = spawn_chitchat(chitchat_config(&config), published, &transport)
             .await
             .map_err(MembershipStopped)?;
-        transport.bound_members(handle.chitchat());
-        let heard = Arc::new(Notify::new());
-        let wake = Arc::clone(&heard);
+        transport.limit_members(handle.chitchat());
+        let changed = Arc::new(Notify::new());
+        let wake = Arc::clone(&changed);
         let _listeners = handle
             .with_chitchat(|chitchat| {
                 // What cannot wait for the next look.
                 let urgent = [
                     attributes::MODE,
                     attributes::ROSTER,
-                    attributes::ESTATE,
+                    attributes::HANDOFF,
                     attributes::LIMITS,
                 ];
                 urgent.map(|key| {
@@ -151,26 +151,26 @@ impl Membership {
                 })
             })
             .await;
-        let announced = Announcement::of(*ports.mode.borrow());
-        let restored = LimitChanges::clone(&ports.limits.borrow());
+        let announced = ModeAnnouncement::of(*channels.mode.borrow());
+        let restored = LimitChanges::clone(&channels.limits.borrow());
         let mut membership = Self {
             announced,
             chitchat: Arc::new(handle),
             me: config.me.node.clone(),
             table: MemberTable::new(config.me, config.replicas_min),
-            ports,
+            channels,
             limiter,
             flusher,
             clock,
-            handshakes,
+            bypass,
             receipts: transport.receipts.clone(),
             records: PeerRecords::default(),
-            calls: 0,
-            heard,
+            probe_index: 0,
+            changed,
             _listeners,
         };
         if restored != LimitChanges::default() {
-            membership.adopt_limits(restored).await;
+            membership.apply_limits(restored).await;
         }
         Ok(membership)
     }
@@ -192,7 +192,7 @@ impl Membership {
         loop {
             tokio::select! {
                 result = &mut stopped => return Err(stop_reason(result)),
-                command = self.ports.commands.recv() => match command {
+                command = self.channels.commands.recv() => match command {
                     Some(MembershipCommand::Depart(wait_max, done)) => {
                         self.depart(wait_max).await;
                         let _ = done.send(());
@@ -202,8 +202,8 @@ impl Membership {
                     None => return Ok(()),
                 },
                 Ok(()) = live_nodes.changed() => {}
-                () = self.heard.notified() => {}
-                _ = interval.tick() => self.call_missing(),
+                () = self.changed.notified() => {}
+                _ = interval.tick() => self.probe_missing(),
             }
             live_nodes.mark_unchanged();
             self.refresh().await;
@@ -220,8 +220,8 @@ impl Membership {
             MembershipCommand::SetLimits(rule, windows, until, reply) => {
                 let _ = reply.send(self.set_limits(&rule, windows, until).await);
             }
-            MembershipCommand::Call(address) => {
-                self.handshakes.call(self.clock.monotonic());
+            MembershipCommand::Handshake(address) => {
+                self.bypass.activate(self.clock.monotonic());
                 self.start_handshake(address);
             }
             MembershipCommand::Publish(key, value) => {
@@ -244,66 +244,66 @@ impl Membership {
 
     async fn refresh(&mut self) {
         let records = &mut self.records;
-        let (sightings, lacking) = self
+        let (sightings, unready) = self
             .chitchat
             .with_chitchat(|chitchat| {
-                let kept =
-                    |text: &str| (text.len() <= attributes::TROUBLES_BYTES_MAX).then(|| text.to_owned());
-                self.ports
-                    .troubles
-                    .send_replace(told(chitchat, attributes::TROUBLES, kept));
-                let digests = told(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
-                self.ports.credentials.send_replace(digests);
-                let current = told(chitchat, attributes::CLIENTS, |_| Some(()));
-                let all = told(chitchat, attributes::VERSION, |_| Some(())).into_keys();
-                let older = all.filter(|replica| !current.contains_key(replica));
-                self.ports.older.store(Arc::new(older.collect()));
+                let bounded =
+                    |text: &str| (text.len() <= attributes::PROBLEMS_BYTES_MAX).then(|| text.to_owned());
+                self.channels
+                    .problems
+                    .send_replace(live_values(chitchat, attributes::PROBLEMS, bounded));
+                let digests = live_values(chitchat, attributes::CREDENTIALS, attributes::read_credentials);
+                self.channels.credentials.send_replace(digests);
+                let current = live_values(chitchat, attributes::CLIENTS, |_| Some(()));
+                let all = live_values(chitchat, attributes::VERSION, |_| Some(())).into_keys();
+                let legacy = all.filter(|replica| !current.contains_key(replica));
+                self.channels.legacy_replicas.store(Arc::new(legacy.collect()));
                 (
-                    sightings(chitchat, records),
-                    told(chitchat, attributes::READY, attributes::read_ready),
+                    read_members(chitchat, records),
+                    live_values(chitchat, attributes::READY, attributes::read_ready),
                 )
             })
             .await;
         let mut view = self.table.view(sightings, self.clock.monotonic());
-        view.lacking = lacking;
+        view.lacking = unready;
         view.malformed_records = self.records.malformed();
-        if let Some(heard) = view.mode
-            && heard.version > 0
-            && heard.supersedes(*self.ports.mode.borrow())
+        if let Some(received) = view.mode
+            && received.version > 0
+            && received.supersedes(*self.channels.mode.borrow())
         {
-            let known = *self.ports.mode.borrow();
-            if known.version == 0 && known.mode != heard.mode {
+            let known = *self.channels.mode.borrow();
+            if known.version == 0 && known.mode != received.mode {
                 warn!(
-                    mode = %heard.mode, configured = %known.mode,
+                    mode = %received.mode, configured = %known.mode,
                     "cluster sync mode was set with `weir mode` and overrides the configured mode"
                 );
             } else {
-                info!(mode = %heard.mode, version = heard.version, "cluster sync mode changed");
+                info!(mode = %received.mode, version = received.version, "cluster sync mode changed");
             }
-            self.adopt(heard).await;
+            self.apply_mode(received).await;
         }
         // Before anybody hears of new peers: who joins has their limits before it is ready.
-        self.hear_limits(&view).await;
-        let previous = Arc::clone(&self.ports.view.borrow());
-        report_changes(&previous, &view);
+        self.merge_limits(&view).await;
+        let previous = Arc::clone(&self.channels.view.borrow());
+        log_changes(&previous, &view);
         if previous.replicas != view.replicas {
             self.limiter.set_replicas(view.replicas);
         }
         if *previous != view {
             // Who has come or gone may be news to others.
-            self.handshakes.call(self.clock.monotonic());
-            self.ports.view.send_replace(Arc::new(view));
+            self.bypass.activate(self.clock.monotonic());
+            self.channels.view.send_replace(Arc::new(view));
         }
     }
 
     async fn set_mode(&mut self, mode: SyncMode) -> ModeVersion {
-        let known = *self.ports.mode.borrow();
+        let known = *self.channels.mode.borrow();
         let next = known.next(mode, self.clock.now().wall);
         if next == known {
             info!(%mode, version = next.version, "cluster sync mode set to its current value");
         } else {
             info!(%mode, version = next.version, "cluster sync mode set through this node");
-            self.adopt(next).await;
+            self.apply_mode(next).await;
         }
         self.gossip_now();
         next
@@ -315,37 +315,37 @@ impl Membership {
         windows: Option<Windows>,
         until: Option<UnixMillis>,
     ) -> Result<(), ChangeError> {
-        let mut changes = LimitChanges::clone(&self.ports.limits.borrow());
+        let mut changes = LimitChanges::clone(&self.channels.limits.borrow());
         let now = self.clock.now().wall;
         changes.set_until(rule, windows, until, now, &self.me)?;
-        changes.agree(self.ports.view.borrow().limits_of_others(), now);
-        if changes != **self.ports.limits.borrow() {
-            self.adopt_limits(changes).await;
+        changes.agree(self.channels.view.borrow().limits_of_others(), now);
+        if changes != **self.channels.limits.borrow() {
+            self.apply_limits(changes).await;
         }
         self.gossip_now();
         Ok(())
     }
 
-    async fn hear_limits(&mut self, view: &View) {
+    async fn merge_limits(&mut self, view: &ClusterView) {
         let now = self.clock.now().wall;
-        let told = view.members.iter().filter(|member| !member.is_self);
-        let told = told.filter_map(|member| member.attributes.limits.as_deref());
-        let mut changes = LimitChanges::clone(&self.ports.limits.borrow());
-        let is_news = told.fold(false, |is_news, told| changes.merge(told, now) | is_news);
-        let is_news = changes.end(now) | is_news;
-        if changes.agree(view.limits_of_others(), now) | is_news {
-            self.adopt_limits(changes).await;
+        let received = view.members.iter().filter(|member| !member.is_self);
+        let received = received.filter_map(|member| member.attributes.limits.as_deref());
+        let mut changes = LimitChanges::clone(&self.channels.limits.borrow());
+        let changed = received.fold(false, |changed, received| changes.merge(received, now) | changed);
+        let changed = changes.end(now) | changed;
+        if changes.agree(view.limits_of_others(), now) | changed {
+            self.apply_limits(changes).await;
         }
     }
 
     /// Puts changed limits in force here, and publishes them: they outlive the node that they were changed on.
-    async fn adopt_limits(&mut self, changes: LimitChanges) {
-        let former = self.ports.limits.send_replace(Arc::new(changes));
-        let changes = Arc::clone(&self.ports.limits.borrow());
+    async fn apply_limits(&mut self, changes: LimitChanges) {
+        let previous = self.channels.limits.send_replace(Arc::new(changes));
+        let changes = Arc::clone(&self.channels.limits.borrow());
         self.limiter.amend(changes.amendments(self.clock.now().wall));
         for (rule, change) in changes
             .iter()
-            .filter(|(rule, change)| !former.knows(rule, change))
+            .filter(|(rule, change)| !previous.knows(rule, change))
         {
             let windows = change.windows.as_ref();
             let windows = windows.map(|windows| windows.iter().map(ToString::to_string).collect::<Vec<_>>());
@@ -357,11 +357,11 @@ impl Membership {
     }
 
     /// Puts `mode` in force here, and publishes it: a mode outlives the node that set it.
-    async fn adopt(&mut self, mode: ModeVersion) {
+    async fn apply_mode(&mut self, mode: ModeVersion) {
         let clock = self.clock;
         self.announced = self.announced.adopt(mode, &self.limiter, || clock.now().wall);
         self.publish(attributes::MODE, self.announced.to_string()).await;
-        self.ports.mode.send_replace(mode);
+        self.channels.mode.send_replace(mode);
         drop(self.flusher.request());
     }
 
@@ -369,13 +369,13 @@ impl Membership {
         self.chitchat
             .with_chitchat(|chitchat| chitchat.self_node_state().set(key, &value))
             .await;
-        self.handshakes.call(self.clock.monotonic());
+        self.bypass.activate(self.clock.monotonic());
     }
 
     /// Starts a handshake with peers at once rather than at the next round.
     fn gossip_now(&self) {
-        self.handshakes.call(self.clock.monotonic());
-        for (replica, address) in self.ports.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
+        self.bypass.activate(self.clock.monotonic());
+        for (replica, address) in self.channels.view.borrow().peers.iter().take(URGENT_PEERS_MAX) {
             if let Err(error) = self.chitchat.gossip(*address) {
                 debug!(%replica, %error, "failed to start membership handshake");
             }
@@ -383,10 +383,10 @@ impl Membership {
     }
 
     /// Calls one node that vanished without a word: when a cut heals, chitchat may have forgotten who was behind it.
-    fn call_missing(&mut self) {
-        let missing: Vec<SocketAddr> = self.ports.view.borrow().missing().collect();
-        self.calls = self.calls.wrapping_add(1);
-        if let Some(next) = self.calls.checked_rem(missing.len()) {
+    fn probe_missing(&mut self) {
+        let missing: Vec<SocketAddr> = self.channels.view.borrow().missing().collect();
+        self.probe_index = self.probe_index.wrapping_add(1);
+        if let Some(next) = self.probe_index.checked_rem(missing.len()) {
             self.start_handshake(missing[next]);
         }
     }
@@ -403,9 +403,9 @@ impl Membership {
             .await;
         self.receipts.start();
         let deadline = self.clock.monotonic().saturating_add(wait_max);
-        while !self.ports.view.borrow().peers.is_empty() {
+        while !self.channels.view.borrow().peers.is_empty() {
             self.gossip_now();
-            tokio::time::sleep(LINGER).await;
+            tokio::time::sleep(DEPART_INTERVAL).await;
             self.refresh().await;
             if self.is_departure_known() || self.clock.monotonic() >= deadline {
                 break;
@@ -421,7 +421,7 @@ impl Membership {
 
     /// Returns whether a peer that stays has this node's final state, or no peer stays.
     fn is_departure_known(&self) -> bool {
-        let view = self.ports.view.borrow();
+        let view = self.channels.view.borrow();
         // Behind NAT, a receipt can come from an address that no member advertises.
         let stays = |address| {
             let mut members = view
@@ -460,7 +460,7 @@ fn chitchat_config(config: &MembershipConfig) -> ChitchatConfig {
     }
 }
 
-fn report_changes(previous: &View, view: &View) {
+fn log_changes(previous: &ClusterView, view: &ClusterView) {
     for (replica, address) in &view.peers {
         if !previous.peers.iter().any(|(known, _)| known == replica) {
             info!(%replica, %address, "peer joined");
@@ -471,8 +471,8 @@ fn report_changes(previous: &View, view: &View) {
             info!(%replica, "peer left or is unreachable");
         }
     }
-    for replica in strangers(view) {
-        if !strangers(previous).any(|known| known == replica) {
+    for replica in mismatched_peers(view) {
+        if !mismatched_peers(previous).any(|known| known == replica) {
             error!(
                 %replica,
                 "peer has a different `cluster.identity_secret` or `cluster.id`, so clients are counted \
@@ -492,10 +492,10 @@ fn report_changes(previous: &View, view: &View) {
 }
 
 /// Live peers that hash clients by another key.
-fn strangers(view: &View) -> impl Iterator<Item = &ReplicaId> {
+fn mismatched_peers(view: &ClusterView) -> impl Iterator<Item = &ReplicaId> {
     let own = view.members.iter().find(|member| member.is_self);
     let own = own.map_or("", |member| member.attributes.config_digest.as_str());
-    let is_other = move |member: &&Member| has_other_identities(own, &member.attributes.config_digest);
+    let is_other = move |member: &&Member| identity_keys_differ(own, &member.attributes.config_digest);
     let live = view.members.iter().filter(|member| member.live);
     live.filter(is_other).map(|member| &member.replica)
 }
@@ -508,7 +508,7 @@ fn stop_reason(result: anyhow::Result<()>) -> MembershipStopped {
 }
 
 /// The replicas whose version knows no records of single clients. Membership updates it before it publishes a view.
-pub(crate) type OlderReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
+pub(crate) type LegacyReplicas = Arc<ArcSwap<BTreeSet<ReplicaId>>>;
 
 #[cfg(test)]
 mod tests;

@@ -17,10 +17,10 @@ use weir_core::UnixMillis;
 use weir_core::decide::Limiter;
 
 use super::file::{SignedFile, remove_if_present};
-use super::{SnapshotError, Store, format};
+use super::{SnapshotError, SnapshotStore, format};
 
-const CLIENTS: &str = ".clients";
-const CHANGES: &str = ".changes";
+const CLIENTS_SUFFIX: &str = ".clients";
+const CHANGES_SUFFIX: &str = ".changes";
 const MAGIC: &[u8; 15] = b"weir clients 1\n";
 /// Twice the size of the batches that are written.
 const BATCH_BYTES_MAX: usize = 32 << 10;
@@ -34,14 +34,14 @@ pub(super) struct SavedVersions {
     in_changes: [u64; 2],
 }
 
-impl Store {
+impl SnapshotStore {
     /// Writes all records of `limiter`. Blocks.
     pub(super) fn write_clients(&self, limiter: &Limiter) -> io::Result<()> {
         let mut saved = self.saved.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = limiter.clients().override_versions();
-        self.write_records(CLIENTS, limiter, &[0; 3])?;
+        self.write_records(CLIENTS_SUFFIX, limiter, &[0; 3])?;
         (saved.in_clients, saved.in_changes) = (versions, versions);
-        self.write_records(CHANGES, limiter, &versions)
+        self.write_records(CHANGES_SUFFIX, limiter, &versions)
     }
 
     /// Writes the limits and bans that are not on disk yet. Blocks.
@@ -54,7 +54,7 @@ impl Store {
             return self.write_clients(limiter);
         }
         if versions != saved.in_changes {
-            self.write_records(CHANGES, limiter, &saved.in_clients)?;
+            self.write_records(CHANGES_SUFFIX, limiter, &saved.in_clients)?;
             saved.in_changes = versions;
         }
         Ok(())
@@ -62,20 +62,20 @@ impl Store {
 
     /// Merges the records in the files. Blocks.
     pub(crate) fn restore_clients(&self, limiter: &Limiter, now: UnixMillis) {
-        for suffix in [CLIENTS, CHANGES] {
+        for suffix in [CLIENTS_SUFFIX, CHANGES_SUFFIX] {
             self.load(suffix, |file| read(file, limiter, now));
         }
     }
 
     /// Replaces the file with `suffix` by the records that follow the versions in `after`. Without any, there is no file.
     fn write_records(&self, suffix: &str, limiter: &Limiter, after: &[u64]) -> io::Result<()> {
-        let place = self.place.with_suffix(suffix);
+        let target = self.file.with_suffix(suffix);
         let mut draft: Option<SignedFile> = None;
         limiter.clients().export_after(after, |stream, records| {
             let draft = match &mut draft {
                 Some(draft) => draft,
                 none => {
-                    let draft = none.insert(place.create()?);
+                    let draft = none.insert(target.create_signed()?);
                     draft.put(MAGIC)?;
                     draft
                 }
@@ -90,7 +90,7 @@ impl Store {
                 draft.put(&0_u32.to_le_bytes())?;
                 draft.commit()
             }
-            None => remove_if_present(place.path()),
+            None => remove_if_present(target.path()),
         }
     }
 }
@@ -101,7 +101,7 @@ fn read(file: File, limiter: &Limiter, now: UnixMillis) -> Result<(), SnapshotEr
     if magic != *MAGIC {
         return Err(SnapshotError::Strange);
     }
-    while let Some((stream, records)) = format::sized(&mut file, BATCH_BYTES_MAX)?.split_first() {
+    while let Some((stream, records)) = format::read_sized(&mut file, BATCH_BYTES_MAX)?.split_first() {
         if !limiter.clients().restore(*stream, records, now) {
             return Err(SnapshotError::Malformed("failed to decode a record"));
         }
@@ -116,22 +116,22 @@ mod tests {
     use rand::rngs::StdRng;
     use rand::{Rng as _, SeedableRng as _};
     use weir_core::clients::{ClientId, Override, OverrideKind};
-    use weir_core::{KeyHash, RuleId, Significance, SyncMode};
+    use weir_core::{KeyHash, RuleId, SendThresholds, SyncMode};
 
     use super::*;
-    use crate::snapshot::Place;
+    use crate::snapshot::SnapshotFile;
 
     #[test]
     fn every_saved_change_survives_a_crash() {
         const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
         let folder = tempfile::tempdir().unwrap();
         let start = || {
-            let store = Store::new(Place::new(
+            let store = SnapshotStore::new(SnapshotFile::new(
                 folder.path().join("counts"),
                 "a".parse().unwrap(),
                 &[1; 16],
             ));
-            let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, Significance::default(), 1024);
+            let limiter = Limiter::new(Vec::new(), SyncMode::Gossip, SendThresholds::default(), 1024);
             store.restore_clients(&limiter, NOW);
             (store, limiter)
         };

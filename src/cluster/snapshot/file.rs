@@ -12,22 +12,22 @@ use weir_core::gossip::codec::DeltaRow;
 use weir_core::replica::NodeId;
 
 use super::SnapshotError;
-use super::format::{self, Head, Reader, Writer};
+use super::format::{self, SnapshotHeader, Reader, Writer};
 
 /// Largest file: some thirty million counts. Beyond it the rest is left out, and the log says so.
 const BYTES_MAX: u64 = 1 << 30;
 
 /// Where a node keeps its snapshot, and the key that it is checked with.
 #[derive(Clone, Debug)]
-pub struct Place {
+pub struct SnapshotFile {
     path: PathBuf,
     node: NodeId,
     key: hmac::Key,
 }
 
 /// A snapshot that is being written.
-pub struct Draft {
-    place: Place,
+pub struct SnapshotDraft {
+    target: SnapshotFile,
     writer: Writer<BufWriter<File>>,
     rows: u64,
     is_full: bool,
@@ -35,14 +35,14 @@ pub struct Draft {
 
 /// A file next to a snapshot that is being written. It ends with a checksum, like the snapshot.
 pub(super) struct SignedFile {
-    place: Place,
+    target: SnapshotFile,
     file: BufWriter<File>,
     checksum: hmac::Context,
 }
 
 /// What was written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteSummary {
     /// Counts, one for each replica of a row.
     pub rows: u64,
     /// Size of the file, without its checksum.
@@ -51,17 +51,17 @@ pub struct Written {
     pub is_full: bool,
 }
 
-impl Place {
+impl SnapshotFile {
     /// For `node` of the cluster with `identity_key`.
     #[must_use]
     pub fn new(path: PathBuf, node: NodeId, identity_key: &[u8; 16]) -> Self {
-        let key = format::key(identity_key);
+        let key = format::checksum_key(identity_key);
         Self { path, node, key }
     }
 
     /// Where `config` says, if it does.
     #[must_use]
-    pub fn of(config: &Config) -> Option<Self> {
+    pub fn from_config(config: &Config) -> Option<Self> {
         let path = config.limits.snapshot.as_ref()?.path.clone();
         Some(Self::new(path, config.node_id.clone(), &config.identity_key()))
     }
@@ -76,12 +76,12 @@ impl Place {
     ///
     /// # Errors
     /// There is no such folder, or a folder stands where the file should.
-    pub fn check_folder(&self) -> io::Result<()> {
+    pub fn check_directory(&self) -> io::Result<()> {
         if self.path.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let about = fs::metadata(folder(&self.path))?;
-        about
+        let metadata = fs::metadata(parent_dir(&self.path))?;
+        metadata
             .is_dir()
             .then_some(())
             .ok_or_else(|| io::ErrorKind::NotADirectory.into())
@@ -91,16 +91,16 @@ impl Place {
     ///
     /// # Errors
     /// The directory is read-only or full.
-    pub fn probe(&self) -> io::Result<()> {
-        let place = self.with_suffix(&format!(".{}", std::process::id()));
-        let mut file = place.create_draft()?;
+    pub fn probe_write(&self) -> io::Result<()> {
+        let probe = self.with_suffix(&format!(".{}", std::process::id()));
+        let mut file = probe.create_temp()?;
         let written = file.write_all(b"weir").and_then(|()| file.sync_all());
-        fs::remove_file(place.draft_path()).and(written)
+        fs::remove_file(probe.temp_path()).and(written)
     }
 
     /// In the same folder, since a file can only be moved within its file system. Another node beside this one has
     /// another.
-    fn draft_path(&self) -> PathBuf {
+    fn temp_path(&self) -> PathBuf {
         let mut name = self.path.as_os_str().to_owned();
         name.push(format!(".{}.new", self.node));
         name.into()
@@ -110,11 +110,11 @@ impl Place {
     ///
     /// # Errors
     /// The folder is not there, or cannot be written to.
-    pub fn draft(&self, head: &Head) -> io::Result<Draft> {
-        let file = BufWriter::new(self.create_draft()?);
+    pub fn draft(&self, head: &SnapshotHeader) -> io::Result<SnapshotDraft> {
+        let file = BufWriter::new(self.create_temp()?);
         let writer = Writer::new(file, &self.key, self.node.clone(), head)?;
-        Ok(Draft {
-            place: self.clone(),
+        Ok(SnapshotDraft {
+            target: self.clone(),
             writer,
             rows: 0,
             is_full: false,
@@ -123,15 +123,15 @@ impl Place {
 
     /// Returns the place of another file next to this one.
     pub(super) fn with_suffix(&self, suffix: &str) -> Self {
-        let mut place = self.clone();
-        place.path.as_mut_os_string().push(suffix);
-        place
+        let mut sibling = self.clone();
+        sibling.path.as_mut_os_string().push(suffix);
+        sibling
     }
 
     /// Returns the existing files whose names begin with the name of this one, sorted.
-    pub(super) fn extensions(&self) -> Vec<Self> {
+    pub(super) fn with_any_suffix(&self) -> Vec<Self> {
         let start = self.path.file_name().unwrap_or_default().to_string_lossy();
-        let entries = fs::read_dir(folder(&self.path)).into_iter().flatten().flatten();
+        let entries = fs::read_dir(parent_dir(&self.path)).into_iter().flatten().flatten();
         let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
         let suffixes: BTreeSet<_> = names
             .filter_map(|name| Some(name.strip_prefix(&*start)?.to_owned()))
@@ -140,17 +140,17 @@ impl Place {
     }
 
     /// Begins a file of another format than a snapshot's.
-    pub(super) fn create(&self) -> io::Result<SignedFile> {
+    pub(super) fn create_signed(&self) -> io::Result<SignedFile> {
         Ok(SignedFile {
-            place: self.clone(),
-            file: BufWriter::new(self.create_draft()?),
+            target: self.clone(),
+            file: BufWriter::new(self.create_temp()?),
             checksum: hmac::Context::with_key(&self.key),
         })
     }
 
-    /// Creates the temporary file that [`Place::replace_with`] moves into place.
-    fn create_draft(&self) -> io::Result<File> {
-        let path = self.draft_path();
+    /// Creates the temporary file that [`SnapshotFile::replace_with`] moves into place.
+    fn create_temp(&self) -> io::Result<File> {
+        let path = self.temp_path();
         remove_if_present(&path)?;
         // A new file, so that no link leads elsewhere.
         OpenOptions::new()
@@ -164,9 +164,9 @@ impl Place {
     fn replace_with(&self, mut draft: BufWriter<File>) -> io::Result<()> {
         draft.flush()?;
         draft.get_ref().sync_all()?;
-        fs::rename(self.draft_path(), &self.path)?;
+        fs::rename(self.temp_path(), &self.path)?;
         // The new name has to be on the disk as well.
-        File::open(folder(&self.path))?.sync_all()
+        File::open(parent_dir(&self.path))?.sync_all()
     }
 
     /// Opens the snapshot that is there, after a look at the whole of it; `None` where there is none.
@@ -185,17 +185,17 @@ impl Place {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error.into()),
         };
-        let about = file.metadata()?;
-        if !about.is_file() || about.len() > BYTES_MAX + (1 << 20) {
+        let metadata = file.metadata()?;
+        if !metadata.is_file() || metadata.len() > BYTES_MAX + (1 << 20) {
             return Err(SnapshotError::Strange);
         }
-        format::check(BufReader::new(&file), about.len(), &self.key)?;
+        format::verify_checksum(BufReader::new(&file), metadata.len(), &self.key)?;
         file.rewind()?;
         Ok(Some(file))
     }
 }
 
-impl Draft {
+impl SnapshotDraft {
     /// Adds rows, as long as there is room.
     ///
     /// # Errors
@@ -213,13 +213,13 @@ impl Draft {
     ///
     /// # Errors
     /// The former snapshot is still there.
-    pub fn commit(self) -> io::Result<Written> {
-        let written = Written {
+    pub fn commit(self) -> io::Result<WriteSummary> {
+        let written = WriteSummary {
             rows: self.rows,
             bytes: self.writer.bytes,
             is_full: self.is_full,
         };
-        self.place.replace_with(self.writer.finish()?)?;
+        self.target.replace_with(self.writer.finish()?)?;
         Ok(written)
     }
 }
@@ -233,7 +233,7 @@ impl SignedFile {
     /// Adds the checksum, and replaces the previous file.
     pub(super) fn commit(mut self) -> io::Result<()> {
         self.file.write_all(self.checksum.sign().as_ref())?;
-        self.place.replace_with(self.file)
+        self.target.replace_with(self.file)
     }
 }
 
@@ -245,9 +245,9 @@ pub(super) fn remove_if_present(path: &Path) -> io::Result<()> {
     }
 }
 
-fn folder(path: &Path) -> &Path {
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-    folder.unwrap_or(Path::new("."))
+fn parent_dir(path: &Path) -> &Path {
+    let parent_dir = path.parent().filter(|parent_dir| !parent_dir.as_os_str().is_empty());
+    parent_dir.unwrap_or(Path::new("."))
 }
 
 #[cfg(test)]
@@ -258,8 +258,8 @@ mod tests {
 
     use super::*;
 
-    fn head(written_at: u64) -> Head {
-        Head {
+    fn head(written_at: u64) -> SnapshotHeader {
+        SnapshotHeader {
             written_at: UnixMillis(written_at),
             limits: String::new(),
         }
@@ -267,8 +267,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_takes_the_place_of_the_former_one_only_when_it_is_whole() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = |secret| Place::new(folder.path().join("counts"), "a".parse().unwrap(), &[secret; 16]);
+        let parent_dir = tempfile::tempdir().unwrap();
+        let place = |secret| SnapshotFile::new(parent_dir.path().join("counts"), "a".parse().unwrap(), &[secret; 16]);
         assert!(place(1).open().unwrap().is_none());
         let write = |at, rows| {
             let mut draft = place(1).draft(&head(at)).unwrap();
@@ -283,25 +283,25 @@ mod tests {
         assert_eq!(place(1).open().unwrap().unwrap().head().written_at, UnixMillis(1));
         write(3, 0).commit().unwrap();
         assert_eq!(place(1).open().unwrap().unwrap().head().written_at, UnixMillis(3));
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(parent_dir.path()).unwrap().count(), 1);
         assert!(matches!(place(2).open(), Err(SnapshotError::Checksum)));
     }
 
     #[test]
     fn what_is_no_snapshot_is_refused_and_left_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| Place::new(folder.path().join(name), "a".parse().unwrap(), &[1; 16]);
+        let parent_dir = tempfile::tempdir().unwrap();
+        let at = |name: &str| SnapshotFile::new(parent_dir.path().join(name), "a".parse().unwrap(), &[1; 16]);
         for (name, bytes) in [("empty", &b""[..]), ("short", b"weir"), ("other", &[7; 99])] {
-            fs::write(folder.path().join(name), bytes).unwrap();
+            fs::write(parent_dir.path().join(name), bytes).unwrap();
             assert!(at(name).open().is_err(), "{name}");
-            assert_eq!(fs::read(folder.path().join(name)).unwrap(), bytes);
+            assert_eq!(fs::read(parent_dir.path().join(name)).unwrap(), bytes);
         }
         assert!(matches!(at(".").open(), Err(SnapshotError::Strange)));
         let nowhere = at("no/folder");
-        assert!(nowhere.draft(&head(1)).is_err() && nowhere.check_folder().is_err());
-        at("empty").check_folder().unwrap();
-        at("empty").probe().unwrap();
-        nowhere.probe().unwrap_err();
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 3);
+        assert!(nowhere.draft(&head(1)).is_err() && nowhere.check_directory().is_err());
+        at("empty").check_directory().unwrap();
+        at("empty").probe_write().unwrap();
+        nowhere.probe_write().unwrap_err();
+        assert_eq!(fs::read_dir(parent_dir.path()).unwrap().count(), 3);
     }
 }

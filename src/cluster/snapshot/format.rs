@@ -14,7 +14,7 @@ use std::io::{self, Read, Write};
 use ring::hmac;
 use weir_core::UnixMillis;
 use weir_core::gossip::codec::{self, Body, Delta, DeltaRow, FRAME_BYTES_MAX, Frame, Interval};
-use weir_core::gossip::sort_kept;
+use weir_core::gossip::sort_snapshot;
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 
 use super::SnapshotError;
@@ -29,7 +29,7 @@ const ROWS_MAX: usize = 128;
 
 /// What a snapshot says beside its rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Head {
+pub struct SnapshotHeader {
     /// When it was begun.
     pub written_at: UnixMillis,
     /// What was changed of limits in the running cluster, as nodes publish it.
@@ -37,7 +37,7 @@ pub struct Head {
 }
 
 /// The key that snapshots are checked with: only nodes of one cluster have it.
-pub(super) fn key(identity_key: &[u8; 16]) -> hmac::Key {
+pub(super) fn checksum_key(identity_key: &[u8; 16]) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, identity_key)
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    pub(super) fn new(out: W, key: &hmac::Key, node: NodeId, head: &Head) -> io::Result<Self> {
+    pub(super) fn new(out: W, key: &hmac::Key, node: NodeId, head: &SnapshotHeader) -> io::Result<Self> {
         let mut writer = Self {
             out,
             checksum: hmac::Context::with_key(key),
@@ -70,13 +70,13 @@ impl<W: Write> Writer<W> {
 
     /// Adds rows, in any order.
     pub(super) fn add(&mut self, mut rows: Vec<DeltaRow>) -> io::Result<()> {
-        sort_kept(&mut rows);
-        for some in rows.chunks(ROWS_MAX) {
-            let numbered = (1..).zip(some).map(|(version, row)| DeltaRow {
+        sort_snapshot(&mut rows);
+        for chunk in rows.chunks(ROWS_MAX) {
+            let numbered = (1..).zip(chunk).map(|(version, row)| DeltaRow {
                 version,
                 ..row.clone()
             });
-            let to = some.len() as u64;
+            let to = chunk.len() as u64;
             let delta = Delta {
                 log: self.sender.clone(),
                 interval: Interval { after: 0, to },
@@ -115,17 +115,17 @@ impl<W: Write> Writer<W> {
 }
 
 /// Whether the last of `length` bytes are the checksum of those before.
-pub(super) fn check(mut bytes: impl Read, length: u64, key: &hmac::Key) -> Result<(), SnapshotError> {
-    let mut left = length
+pub(super) fn verify_checksum(mut bytes: impl Read, length: u64, key: &hmac::Key) -> Result<(), SnapshotError> {
+    let mut remaining = length
         .checked_sub(CHECKSUM_BYTES as u64)
         .ok_or(SnapshotError::Strange)?;
     let mut checksum = hmac::Context::with_key(key);
     let mut buffer = vec![0; 1 << 16];
-    while left > 0 {
-        let some = usize::try_from(left).map_or(buffer.len(), |left| left.min(buffer.len()));
-        bytes.read_exact(&mut buffer[..some])?;
-        checksum.update(&buffer[..some]);
-        left -= some as u64;
+    while remaining > 0 {
+        let chunk_bytes = usize::try_from(remaining).map_or(buffer.len(), |remaining| remaining.min(buffer.len()));
+        bytes.read_exact(&mut buffer[..chunk_bytes])?;
+        checksum.update(&buffer[..chunk_bytes]);
+        remaining -= chunk_bytes as u64;
     }
     let mut given = [0; CHECKSUM_BYTES];
     bytes.read_exact(&mut given)?;
@@ -139,8 +139,8 @@ pub(super) fn check(mut bytes: impl Read, length: u64, key: &hmac::Key) -> Resul
 
 /// Reads a snapshot whose checksum is right, or any bytes: it believes none of them.
 pub struct Reader<R> {
-    bytes: R,
-    head: Head,
+    input: R,
+    head: SnapshotHeader,
 }
 
 impl<R: Read> Reader<R> {
@@ -156,18 +156,18 @@ impl<R: Read> Reader<R> {
         }
         let mut written_at = [0; 8];
         bytes.read_exact(&mut written_at)?;
-        let limits = sized(&mut bytes, LIMITS_BYTES_MAX)?;
+        let limits = read_sized(&mut bytes, LIMITS_BYTES_MAX)?;
         let limits = String::from_utf8(limits)
             .map_err(|_| SnapshotError::Malformed("limit overrides are not valid UTF-8"))?;
-        let head = Head {
+        let head = SnapshotHeader {
             written_at: UnixMillis(u64::from_le_bytes(written_at)),
             limits,
         };
-        Ok(Self { bytes, head })
+        Ok(Self { input: bytes, head })
     }
 
     /// What it says beside its rows.
-    pub fn head(&self) -> &Head {
+    pub fn head(&self) -> &SnapshotHeader {
         &self.head
     }
 
@@ -176,7 +176,7 @@ impl<R: Read> Reader<R> {
     /// # Errors
     /// What follows is no frame of rows.
     pub fn next_rows(&mut self) -> Result<Option<Vec<DeltaRow>>, SnapshotError> {
-        let frame = sized(&mut self.bytes, FRAME_BYTES_MAX)?;
+        let frame = read_sized(&mut self.input, FRAME_BYTES_MAX)?;
         if frame.is_empty() {
             return Ok(None);
         }
@@ -190,11 +190,11 @@ impl<R: Read> Reader<R> {
 }
 
 /// Reads a length of at most `most`, and so many bytes.
-pub(super) fn sized(bytes: &mut impl Read, most: usize) -> Result<Vec<u8>, SnapshotError> {
+pub(super) fn read_sized(bytes: &mut impl Read, bytes_max: usize) -> Result<Vec<u8>, SnapshotError> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
-    if length > most {
+    if length > bytes_max {
         return Err(SnapshotError::Malformed("a length field exceeds its maximum"));
     }
     let mut found = vec![0; length];
@@ -239,11 +239,11 @@ pub(super) mod tests {
     }
 
     fn written(count: u64) -> Vec<u8> {
-        let head = Head {
+        let head = SnapshotHeader {
             written_at: UnixMillis(7),
             limits: "[]".to_owned(),
         };
-        let mut writer = Writer::new(Vec::new(), &key(&[1; 16]), "a".parse().unwrap(), &head).unwrap();
+        let mut writer = Writer::new(Vec::new(), &checksum_key(&[1; 16]), "a".parse().unwrap(), &head).unwrap();
         writer.add(rows(count)).unwrap();
         writer.finish().unwrap()
     }
@@ -261,7 +261,7 @@ pub(super) mod tests {
     #[test]
     fn the_largest_rows_read_back_as_they_were_written() {
         let bytes = written(300);
-        check(&bytes[..], bytes.len() as u64, &key(&[1; 16])).unwrap();
+        verify_checksum(&bytes[..], bytes.len() as u64, &checksum_key(&[1; 16])).unwrap();
         let mut found = read(&bytes).unwrap();
         found.iter_mut().for_each(|row| row.version = 0);
         let mut expected = rows(300);
@@ -274,7 +274,7 @@ pub(super) mod tests {
     #[test]
     fn no_changed_byte_and_no_other_cluster_passes_the_checksum_and_no_bytes_make_the_reader_panic() {
         let bytes = written(2);
-        let checked = |bytes: &[u8], secret| check(bytes, bytes.len() as u64, &key(&[secret; 16]));
+        let checked = |bytes: &[u8], secret| verify_checksum(bytes, bytes.len() as u64, &checksum_key(&[secret; 16]));
         assert!(matches!(checked(&bytes, 2), Err(SnapshotError::Checksum)));
         for at in 0..bytes.len() {
             let mut changed = bytes.clone();

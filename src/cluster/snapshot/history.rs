@@ -10,28 +10,28 @@ use std::io::{self, Read as _};
 use weir_core::UnixMillis;
 use weir_core::replica::ReplicaId;
 
-use super::{SnapshotError, Store, format};
+use super::{SnapshotError, SnapshotStore, format};
 use crate::history::{BYTES_MAX, History};
 
-const HISTORY: &str = ".history";
+const HISTORY_SUFFIX: &str = ".history";
 const MAGIC: &[u8; 15] = b"weir history 1\n";
 
-impl Store {
+impl SnapshotStore {
     /// Returns the history with which `me` continues the snapshot of `snapshot_at`, which is zero if there is none. Records
     /// this start before any request is counted, so that the next start can detect a crash. Blocks.
     pub(crate) fn resume_history(&self, me: &ReplicaId, snapshot_at: UnixMillis, now: UnixMillis) -> History {
-        let (saved_with, saved) = self.load(HISTORY, read).unwrap_or_default();
+        let (saved_with, saved) = self.load(HISTORY_SUFFIX, read).unwrap_or_default();
         // If they differ, another version has run, or one of the files is from a backup.
         let is_matching = saved_with == snapshot_at;
         let valid_until = (!is_matching).then(|| saved_with.min(snapshot_at));
         let mut history = saved.clone().resume(valid_until, self.is_intact(), now);
         let started = history.for_disk([(me, now)], now);
         if let Err(error) = self.write_history(&started, snapshot_at) {
-            self.note_end(Some(error.to_string()));
+            self.record_result(Some(error.to_string()));
             // The previous start may have failed in the same way. A full disk still allows the removal.
             history = saved.resume(valid_until, false, now);
             if self.check_writable().is_ok() {
-                let _ = fs::remove_file(self.place.with_suffix(HISTORY).path());
+                let _ = fs::remove_file(self.file.with_suffix(HISTORY_SUFFIX).path());
             }
         }
         history
@@ -40,7 +40,7 @@ impl Store {
     /// Writes the `history` of the snapshot of `snapshot_at`. Blocks.
     pub(super) fn write_history(&self, history: &History, snapshot_at: UnixMillis) -> io::Result<()> {
         self.check_writable()?;
-        let (mut file, text) = (self.place.with_suffix(HISTORY).create()?, history.to_text());
+        let (mut file, text) = (self.file.with_suffix(HISTORY_SUFFIX).create_signed()?, history.to_text());
         let length = u32::try_from(text.len()).map_err(io::Error::other)?;
         file.put(MAGIC)?;
         file.put(&snapshot_at.0.to_le_bytes())?;
@@ -55,7 +55,7 @@ fn read(mut file: File) -> Result<(UnixMillis, History), SnapshotError> {
     file.read_exact(&mut magic)?;
     file.read_exact(&mut snapshot_at)?;
     // It also lists the live nodes.
-    let history = serde_json::from_slice(&format::sized(&mut file, 8 * BYTES_MAX)?).ok();
+    let history = serde_json::from_slice(&format::read_sized(&mut file, 8 * BYTES_MAX)?).ok();
     let history = history
         .filter(|_| magic == *MAGIC)
         .ok_or(SnapshotError::Strange)?;

@@ -27,14 +27,14 @@ use std::io::BufReader;
 
 pub use error::SnapshotError;
 
-pub use file::{Draft, Place, Written};
-pub use format::{Head, Reader};
-pub(crate) use store::Store;
-pub use weir_core::readings::SnapshotReading;
-pub use writer::Keeper;
+pub use file::{SnapshotDraft, SnapshotFile, WriteSummary};
+pub use format::{SnapshotHeader, Reader};
+pub(crate) use store::SnapshotStore;
+pub use weir_core::readings::SnapshotStats;
+pub use writer::SnapshotWriter;
 
 /// The suffix of the copy of ended windows.
-pub(super) const PREVIOUS: &str = ".previous";
+pub(super) const PREVIOUS_SUFFIX: &str = ".previous";
 
 /// A snapshot that was found whole.
-pub(super) type Found = Reader<BufReader<File>>;
+pub(super) type VerifiedSnapshot = Reader<BufReader<File>>;

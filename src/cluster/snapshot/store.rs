@@ -16,24 +16,24 @@ use weir_telemetry::problem::Problem;
 
 use super::SnapshotError;
 use super::clients::SavedVersions;
-use super::file::Place;
+use super::file::SnapshotFile;
 
 /// Follows the name of a file that was set aside, and precedes the time.
-const UNREADABLE: &str = ".unreadable-";
+const UNREADABLE_SUFFIX: &str = ".unreadable-";
 /// A write that takes longer is reported as failing. The largest file takes half of this.
-const WRITE_MAX: Duration = Duration::from_secs(60);
+const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The files of one node.
-pub(crate) struct Store {
-    pub(super) place: Place,
+pub(crate) struct SnapshotStore {
+    pub(super) file: SnapshotFile,
     /// Held while the records of clients are written.
     pub(super) saved: Mutex<SavedVersions>,
-    state: Mutex<State>,
+    state: Mutex<StoreState>,
 }
 
 #[derive(Clone, Default)]
-struct State {
-    unreadable: Vec<Unreadable>,
+struct StoreState {
+    unreadable: Vec<UnreadableFile>,
     writing_since: Option<UnixMillis>,
     write_error: Option<String>,
     /// An earlier process ran without one of the files.
@@ -41,17 +41,17 @@ struct State {
 }
 
 #[derive(Clone)]
-struct Unreadable {
+struct UnreadableFile {
     path: PathBuf,
     error: String,
     /// It could not be renamed, so a write would destroy it.
     is_in_place: bool,
 }
 
-impl Store {
-    pub(crate) fn new(place: Place) -> Self {
+impl SnapshotStore {
+    pub(crate) fn new(file: SnapshotFile) -> Self {
         Self {
-            place,
+            file,
             saved: Mutex::default(),
             state: Mutex::default(),
         }
@@ -59,17 +59,17 @@ impl Store {
 
     /// Passes the file with `suffix` to `read`, once its checksum is verified. Blocks.
     pub(crate) fn load<T>(&self, suffix: &str, read: impl Fn(File) -> Result<T, SnapshotError>) -> Option<T> {
-        let place = self.place.with_suffix(suffix);
-        let load = |place: &Place| place.open_verified()?.map(&read).transpose();
-        match load(&place) {
+        let file = self.file.with_suffix(suffix);
+        let load = |file: &SnapshotFile| file.open_verified()?.map(&read).transpose();
+        match load(&file) {
             Ok(Some(loaded)) => return Some(loaded),
             Ok(None) => {}
-            Err(error) => self.set_aside(suffix, &error).ok()?,
+            Err(error) => self.quarantine(suffix, &error).ok()?,
         }
-        let earlier = place.with_suffix(UNREADABLE).extensions();
+        let earlier = file.with_suffix(UNREADABLE_SUFFIX).with_any_suffix();
         earlier.iter().rev().find_map(|earlier| {
             let loaded = load(earlier).ok()??;
-            fs::rename(earlier.path(), place.path()).ok()?;
+            fs::rename(earlier.path(), file.path()).ok()?;
             info!(path = %earlier.path().display(), "recovered a snapshot file that an earlier start could not load");
             self.state().has_recovered = true;
             Some(loaded)
@@ -83,13 +83,13 @@ impl Store {
     }
 
     /// Renames the file with `suffix`, which failed to load with `error`. Blocks.
-    pub(crate) fn set_aside(&self, suffix: &str, error: &SnapshotError) -> io::Result<()> {
-        let place = self.place.with_suffix(suffix);
-        let aside = place.with_suffix(&format!("{UNREADABLE}{}", since_epoch().as_micros()));
-        let renamed = fs::rename(place.path(), aside.path());
-        let path = if renamed.is_ok() { &aside } else { &place }.path();
+    pub(crate) fn quarantine(&self, suffix: &str, error: &SnapshotError) -> io::Result<()> {
+        let file = self.file.with_suffix(suffix);
+        let aside = file.with_suffix(&format!("{UNREADABLE_SUFFIX}{}", since_epoch().as_micros()));
+        let renamed = fs::rename(file.path(), aside.path());
+        let path = if renamed.is_ok() { &aside } else { &file }.path();
         warn!(path = %path.display(), %error, "failed to load the snapshot; keeping the file, and restoring from peers only");
-        self.state().unreadable.push(Unreadable {
+        self.state().unreadable.push(UnreadableFile {
             path: path.to_owned(),
             error: error.to_string(),
             is_in_place: renamed.is_err(),
@@ -108,19 +108,19 @@ impl Store {
     }
 
     /// Notes that a snapshot is being written since `now`.
-    pub(super) fn note_start(&self, now: UnixMillis) {
+    pub(super) fn record_start(&self, now: UnixMillis) {
         self.state().writing_since = Some(now);
     }
 
     /// Notes the outcome of a write.
-    pub(crate) fn note_end(&self, error: Option<String>) {
+    pub(crate) fn record_result(&self, error: Option<String>) {
         let mut state = self.state();
         (state.writing_since, state.write_error) = (None, error);
     }
 
     pub(crate) fn problems(&self, now: UnixMillis) -> Vec<Problem> {
         let state = self.state().clone();
-        let hung = state.writing_since.filter(|since| now.since(*since) > WRITE_MAX);
+        let hung = state.writing_since.filter(|since| now.since(*since) > WRITE_TIME_MAX);
         let hung = hung.map(|since| format!("the write that began at {since} has not finished"));
         let failed = hung
             .or(state.write_error)
@@ -133,7 +133,7 @@ impl Store {
         failed.into_iter().chain(unreadable).collect()
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, StoreState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -145,18 +145,18 @@ mod tests {
 
     use super::*;
 
-    fn store(path: &Path, secret: u8) -> Store {
-        Store::new(Place::new(path.to_owned(), "a".parse().unwrap(), &[secret; 16]))
+    fn store(path: &Path, secret: u8) -> SnapshotStore {
+        SnapshotStore::new(SnapshotFile::new(path.to_owned(), "a".parse().unwrap(), &[secret; 16]))
     }
 
-    fn write(store: &Store, byte: u8) -> io::Result<()> {
+    fn write(store: &SnapshotStore, byte: u8) -> io::Result<()> {
         store.check_writable()?;
-        let mut file = store.place.create()?;
+        let mut file = store.file.create_signed()?;
         file.put(&[byte])?;
         file.commit()
     }
 
-    fn load(store: &Store) -> Option<u8> {
+    fn load(store: &SnapshotStore) -> Option<u8> {
         store.load("", |mut file| {
             let mut byte = [0];
             file.read_exact(&mut byte)?;
@@ -164,7 +164,7 @@ mod tests {
         })
     }
 
-    fn codes(store: &Store, now: u64) -> Vec<&'static str> {
+    fn codes(store: &SnapshotStore, now: u64) -> Vec<&'static str> {
         store
             .problems(UnixMillis(now))
             .iter()
@@ -186,7 +186,7 @@ mod tests {
         let right = store(&path, 1);
         assert_eq!(load(&right), Some(7));
         assert_eq!(load(&store(&path, 1)), Some(7));
-        let aside = right.place.with_suffix(UNREADABLE).extensions();
+        let aside = right.file.with_suffix(UNREADABLE_SUFFIX).with_any_suffix();
         assert_eq!(aside.len(), 1, "the file of the wrong secret is kept too");
         fs::remove_file(aside[0].path()).unwrap();
         write(&right, 9).unwrap();
@@ -210,10 +210,10 @@ mod tests {
     #[test]
     fn a_write_that_hangs_is_reported_after_a_minute() {
         let store = store(Path::new("unused"), 1);
-        store.note_start(UnixMillis(0));
+        store.record_start(UnixMillis(0));
         assert!(codes(&store, 60_000).is_empty());
         assert_eq!(codes(&store, 60_001), ["snapshot-write-failed"]);
-        store.note_end(None);
+        store.record_result(None);
         assert!(codes(&store, 60_001).is_empty());
     }
 }

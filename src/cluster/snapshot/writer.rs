@@ -10,45 +10,45 @@ use tokio::sync::{Mutex, Notify};
 use tokio::task::spawn_blocking;
 use weir_core::UnixMillis;
 use weir_core::gossip::codec::DeltaRow;
-use weir_core::readings::SnapshotReading;
+use weir_core::readings::SnapshotStats;
 
-use super::file::{Draft, Place, Written};
-use super::format::Head;
-use super::{PREVIOUS, SnapshotError, Store};
+use super::file::{SnapshotDraft, SnapshotFile, WriteSummary};
+use super::format::SnapshotHeader;
+use super::{PREVIOUS_SUFFIX, SnapshotError, SnapshotStore};
 use crate::ClusterHandle;
 
 /// The delay of a requested snapshot, so that a series of requests does not keep the disk busy.
-const SOON: Duration = Duration::from_secs(1);
+const REQUEST_DELAY: Duration = Duration::from_secs(1);
 
 /// Writes the counts of one node to its place, one snapshot at a time.
-pub struct Keeper {
-    store: Arc<Store>,
+pub struct SnapshotWriter {
+    store: Arc<SnapshotStore>,
     cluster: Arc<ClusterHandle>,
     /// Held during a write. True once the last one has begun.
     is_finished: Mutex<bool>,
     requested: Notify,
-    counts: SnapshotCounts,
+    counters: SnapshotCounters,
 }
 
 #[derive(Default)]
-struct SnapshotCounts {
+struct SnapshotCounters {
     written: AtomicU64,
     failed: AtomicU64,
     rows: AtomicU64,
     written_at: AtomicU64,
 }
 
-impl Keeper {
+impl SnapshotWriter {
     /// A keeper of the counts of `cluster`.
     #[must_use]
-    pub fn new(place: Place, cluster: Arc<ClusterHandle>) -> Self {
-        let loaded = cluster.store.clone().filter(|it| it.place.path() == place.path());
+    pub fn new(file: SnapshotFile, cluster: Arc<ClusterHandle>) -> Self {
+        let loaded = cluster.store.clone().filter(|it| it.file.path() == file.path());
         Self {
-            store: loaded.unwrap_or_else(|| Arc::new(Store::new(place))),
+            store: loaded.unwrap_or_else(|| Arc::new(SnapshotStore::new(file))),
             cluster,
             is_finished: Mutex::new(false),
             requested: Notify::new(),
-            counts: SnapshotCounts::default(),
+            counters: SnapshotCounters::default(),
         }
     }
 
@@ -59,13 +59,13 @@ impl Keeper {
                 .await
                 .is_ok()
             {
-                tokio::time::sleep(SOON).await;
+                tokio::time::sleep(REQUEST_DELAY).await;
             }
             self.write(clock()).await;
         }
     }
 
-    /// Makes [`Keeper::run`] write the next snapshot early.
+    /// Makes [`SnapshotWriter::run`] write the next snapshot early.
     pub fn write_soon(&self) {
         self.requested.notify_one();
     }
@@ -75,7 +75,7 @@ impl Keeper {
         let _ = self.save(now, false).await;
     }
 
-    /// Like [`Keeper::write`]. No write follows the one that `is_last`, before which the node must have stopped counting.
+    /// Like [`SnapshotWriter::write`]. No write follows the one that `is_last`, before which the node must have stopped counting.
     ///
     /// Do not cancel it and write again, because its threads may still use the temporary files.
     ///
@@ -87,20 +87,20 @@ impl Keeper {
             return Err(SnapshotError::Stopped("this node is shutting down".to_owned()));
         }
         *is_finished = is_last;
-        self.store.note_start(now);
+        self.store.record_start(now);
         let outcome = self.try_write(now, is_last).await;
         self.store
-            .note_end(outcome.as_ref().err().map(ToString::to_string));
-        let path = self.store.place.path().display();
+            .record_result(outcome.as_ref().err().map(ToString::to_string));
+        let path = self.store.file.path().display();
         match &outcome {
             Ok(written) => {
-                self.counts.written.fetch_add(1, Relaxed);
-                self.counts.rows.store(written.rows, Relaxed);
-                self.counts.written_at.store(now.0, Relaxed);
+                self.counters.written.fetch_add(1, Relaxed);
+                self.counters.rows.store(written.rows, Relaxed);
+                self.counters.written_at.store(now.0, Relaxed);
                 weir_telemetry::log::debug!(%path, rows = written.rows, bytes = written.bytes, "snapshot written");
             }
             Err(error) => {
-                self.counts.failed.fetch_add(1, Relaxed);
+                self.counters.failed.fetch_add(1, Relaxed);
                 weir_telemetry::log::error!(
                     %path, %error,
                     "failed to write snapshot; counters would be lost if all nodes restarted at once"
@@ -110,30 +110,30 @@ impl Keeper {
         outcome.map(drop)
     }
 
-    async fn try_write(&self, now: UnixMillis, is_last: bool) -> Result<Written, SnapshotError> {
+    async fn try_write(&self, now: UnixMillis, is_last: bool) -> Result<WriteSummary, SnapshotError> {
         // It is read first, so that it claims no count that the rows lack.
         let history = self.cluster.history_for_disk(is_last, now);
-        let head = Head {
+        let head = SnapshotHeader {
             written_at: now,
             limits: self.cluster.limit_changes().to_text(),
         };
         let store = Arc::clone(&self.store);
-        let mut drafts = off_thread(move || Drafts::new(&store, &head)).await?;
+        let mut drafts = run_blocking(move || Drafts::new(&store, &head)).await?;
         let mut next = Some(0);
         while let Some(from) = next {
-            let (rows, then) = self
+            let (rows, next_slot) = self
                 .cluster
-                .kept_rows(from)
+                .snapshot_rows(from)
                 .await
                 .map_err(|error| SnapshotError::Stopped(error.to_string()))?;
-            next = then;
+            next = next_slot;
             if !rows.is_empty() {
-                drafts = off_thread(move || drafts.add(rows).map(|()| drafts)).await?;
+                drafts = run_blocking(move || drafts.add(rows).map(|()| drafts)).await?;
             }
         }
         let (store, limiter) = (Arc::clone(&self.store), Arc::clone(&self.cluster.limiter.0));
-        off_thread(move || {
-            drafts.ended.map(Draft::commit).transpose()?;
+        run_blocking(move || {
+            drafts.ended.map(SnapshotDraft::commit).transpose()?;
             let written = drafts.all.commit()?;
             store.write_clients(&limiter)?;
             if written.is_full {
@@ -148,32 +148,32 @@ impl Keeper {
 
     /// How it went so far.
     #[must_use]
-    pub fn reading(&self) -> SnapshotReading {
-        SnapshotReading {
-            written: self.counts.written.load(Relaxed),
-            failed: self.counts.failed.load(Relaxed),
-            rows: self.counts.rows.load(Relaxed),
-            written_at: UnixMillis(self.counts.written_at.load(Relaxed)),
+    pub fn stats(&self) -> SnapshotStats {
+        SnapshotStats {
+            written: self.counters.written.load(Relaxed),
+            failed: self.counters.failed.load(Relaxed),
+            rows: self.counters.rows.load(Relaxed),
+            written_at: UnixMillis(self.counters.written_at.load(Relaxed)),
         }
     }
 }
 
 /// The files of counts that are being written.
 struct Drafts {
-    all: Draft,
+    all: SnapshotDraft,
     /// Begun by the first row of an ended window.
-    ended: Option<Draft>,
-    ended_place: Place,
+    ended: Option<SnapshotDraft>,
+    ended_file: SnapshotFile,
     now: UnixMillis,
 }
 
 impl Drafts {
-    fn new(store: &Store, head: &Head) -> io::Result<Self> {
+    fn new(store: &SnapshotStore, head: &SnapshotHeader) -> io::Result<Self> {
         store.check_writable()?;
         Ok(Self {
-            all: store.place.draft(head)?,
+            all: store.file.draft(head)?,
             ended: None,
-            ended_place: store.place.with_suffix(PREVIOUS),
+            ended_file: store.file.with_suffix(PREVIOUS_SUFFIX),
             now: head.written_at,
         })
     }
@@ -183,13 +183,13 @@ impl Drafts {
         let is_ended = |row: &&DeltaRow| row.key.window.end <= self.now && row.subject.is_some();
         let ended: Vec<_> = rows.iter().filter(is_ended).cloned().collect();
         if !ended.is_empty() {
-            let head = Head {
+            let head = SnapshotHeader {
                 written_at: self.now,
                 limits: String::new(),
             };
             match &mut self.ended {
                 Some(draft) => draft.add(ended)?,
-                none => none.insert(self.ended_place.draft(&head)?).add(ended)?,
+                none => none.insert(self.ended_file.draft(&head)?).add(ended)?,
             }
         }
         self.all.add(rows)
@@ -197,7 +197,7 @@ impl Drafts {
 }
 
 /// Disks may be slow, and the thread that waits answers probes.
-async fn off_thread<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     write: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, SnapshotError> {
     let written = spawn_blocking(write).await;

@@ -81,33 +81,33 @@ fn parse_fragment(bytes: &[u8]) -> Result<Fragment<'_>, ContentError> {
 /// A membership message that cannot be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("membership message of {0} bytes exceeds the maximum of 255 fragments")]
-pub struct TooLong(pub usize);
+pub struct MessageTooLong(pub usize);
 
 /// Cuts `message` into plaintexts of at most `plaintext_bytes_max`, each given as its header and payload.
 /// A message that fits goes whole and does not use `id`.
 ///
 /// # Errors
-/// [`TooLong`] if it needs more than 255 fragments.
+/// [`MessageTooLong`] if it needs more than 255 fragments.
 pub fn split(
     message: &[u8],
     id: u32,
     plaintext_bytes_max: usize,
-) -> Result<impl Iterator<Item = (Header, &[u8])>, TooLong> {
+) -> Result<impl Iterator<Item = (PlaintextHeader, &[u8])>, MessageTooLong> {
     let whole = message.len() < plaintext_bytes_max;
-    let room = match plaintext_bytes_max.saturating_sub(HEADER_BYTES_MAX) {
+    let chunk_bytes = match plaintext_bytes_max.saturating_sub(HEADER_BYTES_MAX) {
         _ if whole => plaintext_bytes_max,
-        0 => return Err(TooLong(message.len())),
-        room => room,
+        0 => return Err(MessageTooLong(message.len())),
+        chunk_bytes => chunk_bytes,
     };
     // A whole message may be empty, and is still one piece.
-    let count = u8::try_from(message.len().div_ceil(room).max(1)).map_err(|_| TooLong(message.len()))?;
+    let count = u8::try_from(message.len().div_ceil(chunk_bytes).max(1)).map_err(|_| MessageTooLong(message.len()))?;
     let piece = move |index: u8| {
-        let start = usize::from(index) * room;
-        let payload = message.get(start..message.len().min(start + room));
+        let start = usize::from(index) * chunk_bytes;
+        let payload = message.get(start..message.len().min(start + chunk_bytes));
         let header = if whole {
-            Header::message()
+            PlaintextHeader::message()
         } else {
-            Header::fragment(id, index, count)
+            PlaintextHeader::fragment(id, index, count)
         };
         (header, payload.unwrap_or_default())
     };
@@ -116,12 +116,12 @@ pub fn split(
 
 /// The bytes before a payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header {
+pub struct PlaintextHeader {
     bytes: [u8; HEADER_BYTES_MAX],
     length: usize,
 }
 
-impl Header {
+impl PlaintextHeader {
     fn message() -> Self {
         Self {
             bytes: [CHANNEL_MESSAGE, 0, 0, 0, 0, 0, 0],
@@ -148,16 +148,16 @@ impl Header {
 #[derive(Debug, Default)]
 pub struct Reassembly {
     // Oldest first. Short by `MESSAGES_MAX`, so that scanning it beats any index.
-    partials: Vec<Partial>,
+    partials: Vec<PartialMessage>,
     bytes: usize,
     expired: u64,
 }
 
 #[derive(Debug)]
-struct Partial {
+struct PartialMessage {
     from: SocketAddr,
-    message: u32,
-    started: Duration,
+    message_id: u32,
+    started_at: Duration,
     parts: Vec<Option<Box<[u8]>>>,
     missing: usize,
     payload_bytes: usize,
@@ -178,7 +178,7 @@ impl Reassembly {
     /// The oldest messages go when a bound is reached.
     pub fn insert(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> Option<Vec<u8>> {
         self.expire(now);
-        let known = |partial: &Partial| partial.from == from && partial.message == fragment.message;
+        let known = |partial: &PartialMessage| partial.from == from && partial.message_id == fragment.message;
         let index = match self.partials.iter().position(known) {
             Some(index) => index,
             None => self.begin(from, fragment, now),
@@ -206,47 +206,47 @@ impl Reassembly {
     }
 
     fn begin(&mut self, from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> usize {
-        let of_peer = |partial: &Partial| partial.from == from;
+        let of_peer = |partial: &PartialMessage| partial.from == from;
         if self.partials.iter().filter(|partial| of_peer(partial)).count() >= Self::MESSAGES_PER_PEER_MAX {
             self.remove_oldest(of_peer);
         }
         if self.partials.len() >= Self::MESSAGES_MAX {
             self.remove_oldest(|_| true);
         }
-        let partial = Partial::new(from, fragment, now);
-        self.bytes += partial.cost();
+        let partial = PartialMessage::new(from, fragment, now);
+        self.bytes += partial.memory_bytes();
         self.partials.push(partial);
         self.partials.len() - 1
     }
 
     fn expire(&mut self, now: Duration) {
-        let stale = |partial: &Partial| now.saturating_sub(partial.started) > Self::AGE_MAX;
+        let stale = |partial: &PartialMessage| now.saturating_sub(partial.started_at) > Self::AGE_MAX;
         while self.partials.first().is_some_and(stale) {
             self.remove_oldest(|_| true);
         }
     }
 
-    fn remove_oldest(&mut self, which: impl Fn(&Partial) -> bool) {
-        if let Some(index) = self.partials.iter().position(which) {
+    fn remove_oldest(&mut self, predicate: impl Fn(&PartialMessage) -> bool) {
+        if let Some(index) = self.partials.iter().position(predicate) {
             self.remove(index);
             self.expired += 1;
         }
     }
 
-    fn remove(&mut self, index: usize) -> Partial {
+    fn remove(&mut self, index: usize) -> PartialMessage {
         let partial = self.partials.remove(index);
-        self.bytes -= partial.cost();
+        self.bytes -= partial.memory_bytes();
         partial
     }
 }
 
-impl Partial {
+impl PartialMessage {
     fn new(from: SocketAddr, fragment: Fragment<'_>, now: Duration) -> Self {
         let count = usize::from(fragment.count);
         Self {
             from,
-            message: fragment.message,
-            started: now,
+            message_id: fragment.message,
+            started_at: now,
             parts: vec![None; count],
             missing: count,
             payload_bytes: 0,
@@ -268,7 +268,7 @@ impl Partial {
         Some(fragment.payload.len())
     }
 
-    fn cost(&self) -> usize {
+    fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.parts.len() * size_of::<Option<Box<[u8]>>>() + self.payload_bytes
     }
 

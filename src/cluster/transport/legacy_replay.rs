@@ -11,53 +11,53 @@ use weir_core::replica::ReplicaId;
 use super::fragment::Reassembly;
 
 /// An acknowledgement that brings nothing is the most frequent message, and no reason to call anybody.
-const NOTHING_BYTES_MAX: usize = 5;
+const EMPTY_ACK_BYTES: usize = 5;
 /// Calls are longer than what may provoke them, so they are few.
-const CALL_INTERVAL: Duration = Duration::from_millis(50);
+const HANDSHAKE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Judges what has no number.
 #[derive(Debug)]
-pub(crate) struct Unnumbered {
+pub(crate) struct LegacyGuard {
     /// How chitchat writes who we are, up to the generation.
-    our_name: Box<[u8]>,
+    local_id: Box<[u8]>,
     /// Some live member does not number what it sends.
-    pub(crate) has_members: bool,
-    called_at: Option<Duration>,
+    pub(crate) has_legacy_peers: bool,
+    handshake_at: Option<Duration>,
     /// Apart from those of numbered messages, to which nobody may add an old fragment.
     pub(crate) reassembly: Reassembly,
 }
 
-impl Unnumbered {
+impl LegacyGuard {
     pub(crate) fn new(me: &ReplicaId) -> Self {
         let node = me.node.as_str().as_bytes();
         let length = u16::try_from(node.len()).unwrap_or(u16::MAX).to_le_bytes();
         let generation = me.generation.0.to_le_bytes();
         Self {
-            our_name: [&length[..], node, &generation].concat().into(),
-            has_members: false,
-            called_at: None,
+            local_id: [&length[..], node, &generation].concat().into(),
+            has_legacy_peers: false,
+            handshake_at: None,
             reassembly: Reassembly::default(),
         }
     }
 
     /// Whether `message` was made for this life.
-    pub(crate) fn names_us(&self, message: &[u8]) -> bool {
-        let mut places = message.windows(self.our_name.len());
-        places.any(|place| *place == *self.our_name)
+    pub(crate) fn has_local_id(&self, message: &[u8]) -> bool {
+        let mut windows = message.windows(self.local_id.len());
+        windows.any(|window| *window == *self.local_id)
     }
 
     /// Whether `message`, which does not name us, may bring news, so that its sender is to be asked for them.
-    pub(crate) fn has_news(message: &[u8]) -> bool {
-        message.len() > NOTHING_BYTES_MAX
+    pub(crate) fn may_have_changes(message: &[u8]) -> bool {
+        message.len() > EMPTY_ACK_BYTES
     }
 
     /// Whether somebody may be called at `now`.
-    pub(crate) fn may_call(&mut self, now: Duration) -> bool {
+    pub(crate) fn allow_handshake(&mut self, now: Duration) -> bool {
         let is_due = self
-            .called_at
-            .is_none_or(|last| now.saturating_sub(last) >= CALL_INTERVAL);
+            .handshake_at
+            .is_none_or(|last| now.saturating_sub(last) >= HANDSHAKE_INTERVAL);
         if is_due {
-            self.called_at = Some(now);
+            self.handshake_at = Some(now);
         }
         is_due
     }

@@ -3,11 +3,11 @@
 //! Pure. Whoever recorded a sealed datagram can send it again: after a restart of its receiver, which has forgotten what it
 //! had seen, or of its sender, which would say something else by now. So a receiver asks each life that it hears of, with a
 //! secret made up for it. Only a node that lives can answer, and it says which of its numbers are recent. Of these the receiver
-//! takes each once (after RFC 4303, section 3.4.3). An answer is good for [`PROOF_MAX`], and asked for anew in time; without
+//! takes each once (after RFC 4303, section 3.4.3). An answer is good for [`PROOF_AGE_MAX`], and asked for anew in time; without
 //! one, what comes is held for as long as an answer takes.
 //!
 //! What is known of a life can be forgotten at any time: then it is asked again. Promises that no datagram is answered by
-//! more than one [`Greeting`], and that nothing here grows beyond its bound, whatever arrives.
+//! more than one [`ReplayHandshake`], and that nothing here grows beyond its bound, whatever arrives.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -15,51 +15,51 @@ use std::time::Duration;
 
 use rand::RngCore;
 
-use crate::crypto::nonce::{Life, Stamp};
+use crate::crypto::nonce::{IncarnationId, DatagramId};
 
 /// What was numbered in this time is recent, and of twice that nothing: above any round trip, since what is held has to wait
 /// for one.
-pub(crate) const AGE: Duration = Duration::from_secs(1);
+pub(crate) const RECENT_AGE: Duration = Duration::from_secs(1);
 /// How long an answer is good for. A copy of what was meant for another node can be as old when it is taken.
-pub(crate) const PROOF_MAX: Duration = Duration::from_secs(20);
+pub(crate) const PROOF_AGE_MAX: Duration = Duration::from_secs(20);
 /// The age at which the next answer is asked for. Of a hundred peers that makes ten questions a second, and peers in such a
 /// cluster hear from each other every few seconds.
-const PROOF_RENEWED: Duration = Duration::from_secs(10);
+const PROOF_RENEW_AGE: Duration = Duration::from_secs(10);
 /// Lives that are known: more than chitchat can carry. Each takes a kilobyte.
-const LIVES_MAX: usize = 2_048;
+const SENDERS_MAX: usize = 2_048;
 /// What is known of a life that has gone is kept for so long.
-const LIFE_KEPT: Duration = Duration::from_secs(600);
+const SENDER_RETENTION: Duration = Duration::from_secs(600);
 /// Room for datagrams that wait for an answer: those of a round trip, when a node has just started and all peers call it.
-const HELD_MAX: usize = 512;
-const HELD_BYTES_MAX: usize = 1 << 20;
-const HELD_AGE_MAX: Duration = Duration::from_secs(2);
+const PENDING_MAX: usize = 512;
+const PENDING_BYTES_MAX: usize = 1 << 20;
+const PENDING_AGE_MAX: Duration = Duration::from_secs(2);
 /// Questions that wait for an answer: one for each peer of the largest cluster.
-const QUESTIONS_MAX: usize = 1_024;
-const QUESTION_AGE_MAX: Duration = Duration::from_secs(5);
+const CHALLENGES_MAX: usize = 1_024;
+const CHALLENGE_AGE_MAX: Duration = Duration::from_secs(5);
 /// A question may be lost. It is repeated after this time, when another datagram comes.
-const QUESTION_INTERVAL: Duration = Duration::from_millis(50);
+const CHALLENGE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How two lives prove to each other that they are there. Zero stands for nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Greeting {
+pub(crate) struct ReplayHandshake {
     /// The secret that was asked with.
-    answer: u64,
+    response: u64,
     /// With an answer: what the sender numbered up to here may be old.
     recent_after: u64,
     /// A secret to be answered with.
-    question: u64,
+    challenge: u64,
 }
 
-impl Greeting {
+impl ReplayHandshake {
     /// The channel byte that [`fragment`](super::fragment) leaves free.
     const CHANNEL: u8 = 3;
     const BYTES: usize = 25;
 
     pub(crate) fn to_plaintext(self) -> [u8; Self::BYTES] {
         let mut plaintext = [Self::CHANNEL; Self::BYTES];
-        let fields = [self.answer, self.recent_after, self.question];
-        for (place, field) in plaintext[1..].chunks_exact_mut(8).zip(fields) {
-            place.copy_from_slice(&field.to_be_bytes());
+        let fields = [self.response, self.recent_after, self.challenge];
+        for (chunk, field) in plaintext[1..].chunks_exact_mut(8).zip(fields) {
+            chunk.copy_from_slice(&field.to_be_bytes());
         }
         plaintext
     }
@@ -69,30 +69,30 @@ impl Greeting {
         let (&Self::CHANNEL, fields) = plaintext.split_first()? else {
             return None;
         };
-        let (answer, fields) = fields.split_first_chunk()?;
+        let (response, fields) = fields.split_first_chunk()?;
         let (recent_after, fields) = fields.split_first_chunk()?;
-        let (question, _) = fields.split_first_chunk()?;
+        let (challenge, _) = fields.split_first_chunk()?;
         Some(Self {
-            answer: u64::from_be_bytes(*answer),
+            response: u64::from_be_bytes(*response),
             recent_after: u64::from_be_bytes(*recent_after),
-            question: u64::from_be_bytes(*question),
+            challenge: u64::from_be_bytes(*challenge),
         })
     }
 }
 
 /// What to do with a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Judgement {
+pub(crate) struct ReplayDecision {
     /// Whether to take it in. If not, it was a replay or a greeting, or is held until its sender has answered.
-    pub(crate) is_taken: bool,
+    pub(crate) is_accepted: bool,
     /// What to send to where it came from.
-    pub(crate) reply: Option<Greeting>,
+    pub(crate) reply: Option<ReplayHandshake>,
 }
 
-impl Judgement {
-    fn leave(reply: Option<Greeting>) -> Self {
+impl ReplayDecision {
+    fn skip(reply: Option<ReplayHandshake>) -> Self {
         Self {
-            is_taken: false,
+            is_accepted: false,
             reply,
         }
     }
@@ -100,228 +100,228 @@ impl Judgement {
 
 /// A datagram that has opened.
 #[derive(Debug)]
-pub(crate) struct Held {
-    stamp: Stamp,
+pub(crate) struct PendingDatagram {
+    stamp: DatagramId,
     pub(crate) from: SocketAddr,
     pub(crate) plaintext: Box<[u8]>,
-    at: Duration,
+    received_at: Duration,
 }
 
 /// How many datagrams were refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Refused {
+pub(crate) struct RejectCounts {
     /// Their number was taken before, or too old.
     pub(crate) replayed: u64,
     /// Nobody answered for them.
-    pub(crate) unproven: u64,
+    pub(crate) unverified: u64,
 }
 
 #[derive(Debug)]
-struct Question {
-    life: Life,
+struct Challenge {
+    incarnation: IncarnationId,
     from: SocketAddr,
-    secret: u64,
-    first_at: Duration,
-    last_at: Duration,
+    nonce: u64,
+    first_sent_at: Duration,
+    last_sent_at: Duration,
 }
 
 /// Keeps out what was made for another time.
 #[derive(Debug)]
 pub(crate) struct ReplayGuard {
-    me: Life,
-    sent: Past,
-    lives: HashMap<Life, Window>,
+    me: IncarnationId,
+    sent: DelayedSequence,
+    senders: HashMap<IncarnationId, ReplayWindow>,
     // Oldest first, like all that follow.
-    questions: VecDeque<Question>,
-    held: VecDeque<Held>,
-    held_bytes: usize,
-    proven: VecDeque<Held>,
-    refused: Refused,
+    challenges: VecDeque<Challenge>,
+    pending: VecDeque<PendingDatagram>,
+    pending_bytes: usize,
+    verified: VecDeque<PendingDatagram>,
+    rejected: RejectCounts,
 }
 
 impl ReplayGuard {
-    pub(crate) fn new(me: Life) -> Self {
+    pub(crate) fn new(me: IncarnationId) -> Self {
         Self {
             me,
-            sent: Past::default(),
-            lives: HashMap::new(),
-            questions: VecDeque::new(),
-            held: VecDeque::new(),
-            held_bytes: 0,
-            proven: VecDeque::new(),
-            refused: Refused::default(),
+            sent: DelayedSequence::default(),
+            senders: HashMap::new(),
+            challenges: VecDeque::new(),
+            pending: VecDeque::new(),
+            pending_bytes: 0,
+            verified: VecDeque::new(),
+            rejected: RejectCounts::default(),
         }
     }
 
     /// Notes the time, and that this life has numbered its datagrams up to `sent`. To be called all the time, since answers
     /// say how far it was a while ago. Gives what was refused since the last call.
-    pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> Refused {
-        self.sent.follow(sent, now);
-        let is_old = |held: &Held| now.saturating_sub(held.at) > HELD_AGE_MAX;
-        while self.held.front().is_some_and(is_old) {
-            self.give_up_oldest();
+    pub(crate) fn tick(&mut self, sent: u64, now: Duration) -> RejectCounts {
+        self.sent.update(sent, now);
+        let is_old = |held: &PendingDatagram| now.saturating_sub(held.received_at) > PENDING_AGE_MAX;
+        while self.pending.front().is_some_and(is_old) {
+            self.drop_oldest();
         }
-        std::mem::take(&mut self.refused)
+        std::mem::take(&mut self.rejected)
     }
 
     /// A datagram that was held, and whose sender has answered since.
-    pub(crate) fn next_proven(&mut self) -> Option<Held> {
-        self.proven.pop_front()
+    pub(crate) fn next_verified(&mut self) -> Option<PendingDatagram> {
+        self.verified.pop_front()
     }
 
     /// Judges a datagram that has opened.
-    pub(crate) fn judge(
+    pub(crate) fn check(
         &mut self,
-        stamp: Stamp,
+        stamp: DatagramId,
         from: SocketAddr,
         plaintext: &[u8],
         now: Duration,
         rng: &mut impl RngCore,
-    ) -> Judgement {
-        if stamp.life == self.me {
+    ) -> ReplayDecision {
+        if stamp.incarnation == self.me {
             // A seed that leads back here, or an echo: nothing that this node does not know.
-            return Judgement::leave(None);
+            return ReplayDecision::skip(None);
         }
-        if let Some(greeting) = Greeting::parse(plaintext) {
-            return Judgement::leave(self.hear(stamp.life, from, greeting, now, rng));
+        if let Some(handshake) = ReplayHandshake::parse(plaintext) {
+            return ReplayDecision::skip(self.handle_handshake(stamp.incarnation, from, handshake, now, rng));
         }
-        let window = self.lives.get_mut(&stamp.life);
+        let window = self.senders.get_mut(&stamp.incarnation);
         let proof_age = window
             .as_ref()
             .map_or(Duration::MAX, |window| window.proof_age(now));
-        let is_taken = if let Some(window) = window.filter(|_| proof_age <= PROOF_MAX) {
-            if !window.take(stamp.number) {
-                self.refused.replayed += 1;
-                return Judgement::leave(None);
+        let is_accepted = if let Some(window) = window.filter(|_| proof_age <= PROOF_AGE_MAX) {
+            if !window.accept(stamp.sequence) {
+                self.rejected.replayed += 1;
+                return ReplayDecision::skip(None);
             }
             true
         } else {
-            self.hold(stamp, from, plaintext, now);
+            self.add_pending(stamp, from, plaintext, now);
             false
         };
         // Strangers cannot have more sent than they send, and every peer says something longer soon.
-        let may_ask = proof_age >= PROOF_RENEWED && plaintext.len() >= Greeting::BYTES;
-        let question = may_ask
-            .then(|| self.question(stamp.life, from, now, rng))
+        let may_challenge = proof_age >= PROOF_RENEW_AGE && plaintext.len() >= ReplayHandshake::BYTES;
+        let challenge = may_challenge
+            .then(|| self.challenge(stamp.incarnation, from, now, rng))
             .flatten();
-        let reply = question.map(|question| Greeting {
-            answer: 0,
+        let reply = challenge.map(|challenge| ReplayHandshake {
+            response: 0,
             recent_after: 0,
-            question,
+            challenge,
         });
-        Judgement { is_taken, reply }
+        ReplayDecision { is_accepted, reply }
     }
 
-    fn hold(&mut self, stamp: Stamp, from: SocketAddr, plaintext: &[u8], now: Duration) {
-        self.held_bytes += plaintext.len();
-        self.held.push_back(Held {
+    fn add_pending(&mut self, stamp: DatagramId, from: SocketAddr, plaintext: &[u8], now: Duration) {
+        self.pending_bytes += plaintext.len();
+        self.pending.push_back(PendingDatagram {
             stamp,
             from,
             plaintext: plaintext.into(),
-            at: now,
+            received_at: now,
         });
-        while self.held.len() > HELD_MAX || self.held_bytes > HELD_BYTES_MAX {
-            self.give_up_oldest();
+        while self.pending.len() > PENDING_MAX || self.pending_bytes > PENDING_BYTES_MAX {
+            self.drop_oldest();
         }
     }
 
-    fn give_up_oldest(&mut self) {
-        if let Some(held) = self.held.pop_front() {
-            self.held_bytes -= held.plaintext.len();
-            self.refused.unproven += 1;
+    fn drop_oldest(&mut self) {
+        if let Some(held) = self.pending.pop_front() {
+            self.pending_bytes -= held.plaintext.len();
+            self.rejected.unverified += 1;
         }
     }
 
-    /// The secret to ask `life` with at `from`, unless that was done a moment ago.
-    fn question(
+    /// The secret to ask `incarnation` with at `from`, unless that was done a moment ago.
+    fn challenge(
         &mut self,
-        life: Life,
+        incarnation: IncarnationId,
         from: SocketAddr,
         now: Duration,
         rng: &mut impl RngCore,
     ) -> Option<u64> {
-        self.questions
-            .retain(|asked| now.saturating_sub(asked.first_at) <= QUESTION_AGE_MAX);
-        let same = |asked: &&mut Question| asked.life == life && asked.from == from;
-        if let Some(asked) = self.questions.iter_mut().find(same) {
-            let is_due = now.saturating_sub(asked.last_at) >= QUESTION_INTERVAL;
+        self.challenges
+            .retain(|sent| now.saturating_sub(sent.first_sent_at) <= CHALLENGE_AGE_MAX);
+        let same = |sent: &&mut Challenge| sent.incarnation == incarnation && sent.from == from;
+        if let Some(sent) = self.challenges.iter_mut().find(same) {
+            let is_due = now.saturating_sub(sent.last_sent_at) >= CHALLENGE_INTERVAL;
             return is_due.then(|| {
-                asked.last_at = now;
-                asked.secret
+                sent.last_sent_at = now;
+                sent.nonce
             });
         }
-        if self.questions.len() >= QUESTIONS_MAX {
-            self.questions.pop_front();
+        if self.challenges.len() >= CHALLENGES_MAX {
+            self.challenges.pop_front();
         }
-        let secret = rng.next_u64().max(1);
-        self.questions.push_back(Question {
-            life,
+        let nonce = rng.next_u64().max(1);
+        self.challenges.push_back(Challenge {
+            incarnation,
             from,
-            secret,
-            first_at: now,
-            last_at: now,
+            nonce,
+            first_sent_at: now,
+            last_sent_at: now,
         });
-        Some(secret)
+        Some(nonce)
     }
 
     /// Takes in a greeting, and gives the one to reply with. Whoever asks is answered, known or not: an answer is of no use
     /// to anybody else.
-    fn hear(
+    fn handle_handshake(
         &mut self,
-        life: Life,
+        incarnation: IncarnationId,
         from: SocketAddr,
-        greeting: Greeting,
+        handshake: ReplayHandshake,
         now: Duration,
         rng: &mut impl RngCore,
-    ) -> Option<Greeting> {
-        let answered = |asked: &Question| {
-            let is_young = now.saturating_sub(asked.first_at) <= QUESTION_AGE_MAX;
-            is_young && asked.life == life && asked.secret == greeting.answer
+    ) -> Option<ReplayHandshake> {
+        let answered = |sent: &Challenge| {
+            let is_young = now.saturating_sub(sent.first_sent_at) <= CHALLENGE_AGE_MAX;
+            is_young && sent.incarnation == incarnation && sent.nonce == handshake.response
         };
-        if self.questions.iter().any(answered) {
-            self.admit(life, greeting.recent_after, now);
+        if self.challenges.iter().any(answered) {
+            self.mark_verified(incarnation, handshake.recent_after, now);
         }
-        if greeting.question == 0 {
+        if handshake.challenge == 0 {
             return None;
         }
-        let window = self.lives.get(&life);
-        let is_known = window.is_some_and(|window| window.proof_age(now) < PROOF_RENEWED);
-        let question = (!is_known).then(|| self.question(life, from, now, rng)).flatten();
-        Some(Greeting {
-            answer: greeting.question,
-            recent_after: self.sent.before,
-            question: question.unwrap_or(0),
+        let window = self.senders.get(&incarnation);
+        let is_known = window.is_some_and(|window| window.proof_age(now) < PROOF_RENEW_AGE);
+        let challenge = (!is_known).then(|| self.challenge(incarnation, from, now, rng)).flatten();
+        Some(ReplayHandshake {
+            response: handshake.challenge,
+            recent_after: self.sent.delayed,
+            challenge: challenge.unwrap_or(0),
         })
     }
 
-    /// `life` lives: its numbers above `recent_after` are good, once each.
-    fn admit(&mut self, life: Life, recent_after: u64, now: Duration) {
-        self.questions.retain(|asked| asked.life != life);
-        if !self.lives.contains_key(&life) {
-            self.make_room(now);
+    /// `incarnation` lives: its numbers above `recent_after` are good, once each.
+    fn mark_verified(&mut self, incarnation: IncarnationId, recent_after: u64, now: Duration) {
+        self.challenges.retain(|sent| sent.incarnation != incarnation);
+        if !self.senders.contains_key(&incarnation) {
+            self.evict_senders(now);
         }
-        let window = self.lives.entry(life).or_default();
-        window.begin(recent_after, now);
-        for held in std::mem::take(&mut self.held) {
-            if held.stamp.life != life {
-                self.held.push_back(held);
+        let window = self.senders.entry(incarnation).or_default();
+        window.renew(recent_after, now);
+        for held in std::mem::take(&mut self.pending) {
+            if held.stamp.incarnation != incarnation {
+                self.pending.push_back(held);
                 continue;
             }
-            self.held_bytes -= held.plaintext.len();
-            if window.take(held.stamp.number) {
-                self.proven.push_back(held);
+            self.pending_bytes -= held.plaintext.len();
+            if window.accept(held.stamp.sequence) {
+                self.verified.push_back(held);
             } else {
-                self.refused.replayed += 1;
+                self.rejected.replayed += 1;
             }
         }
     }
 
-    fn make_room(&mut self, now: Duration) {
-        self.lives.retain(|_, window| window.proof_age(now) <= LIFE_KEPT);
-        if self.lives.len() >= LIVES_MAX {
-            let oldest = self.lives.iter().min_by_key(|(_, window)| window.proven_at);
-            if let Some(oldest) = oldest.map(|(life, _)| *life) {
-                self.lives.remove(&oldest);
+    fn evict_senders(&mut self, now: Duration) {
+        self.senders.retain(|_, window| window.proof_age(now) <= SENDER_RETENTION);
+        if self.senders.len() >= SENDERS_MAX {
+            let oldest = self.senders.iter().min_by_key(|(_, window)| window.verified_at);
+            if let Some(oldest) = oldest.map(|(incarnation, _)| *incarnation) {
+                self.senders.remove(&oldest);
             }
         }
     }
@@ -329,29 +329,29 @@ impl ReplayGuard {
 
 /// The numbers of one life that were taken.
 #[derive(Debug, Default)]
-struct Window {
+struct ReplayWindow {
     newest: u64,
     /// What is numbered up to here may be old.
     recent_after: u64,
     /// One bit for each number, at the place that it has in a ring.
-    seen: Box<Ring>,
+    seen: Box<SeenBitmap>,
     /// When the life answered last.
-    proven_at: Duration,
+    verified_at: Duration,
 }
 
-impl Window {
-    fn begin(&mut self, recent_after: u64, now: Duration) {
+impl ReplayWindow {
+    fn renew(&mut self, recent_after: u64, now: Duration) {
         self.advance(recent_after);
         self.recent_after = self.recent_after.max(recent_after);
-        self.proven_at = now;
+        self.verified_at = now;
     }
 
     fn proof_age(&self, now: Duration) -> Duration {
-        now.saturating_sub(self.proven_at)
+        now.saturating_sub(self.verified_at)
     }
 
     /// Takes `number`, unless it was taken before, or may be old.
-    fn take(&mut self, number: u64) -> bool {
+    fn accept(&mut self, number: u64) -> bool {
         self.advance(number);
         number > self.recent_after && self.seen.insert(number, self.newest)
     }
@@ -366,20 +366,20 @@ impl Window {
 
 /// A bit for each of the newest 8,128 numbers at least (RFC 6479): what a node seals in a quarter of a second at most.
 #[derive(Debug)]
-struct Ring([u64; Self::WORDS]);
+struct SeenBitmap([u64; Self::WORDS]);
 
-impl Default for Ring {
+impl Default for SeenBitmap {
     fn default() -> Self {
         Self([0; Self::WORDS])
     }
 }
 
-impl Ring {
+impl SeenBitmap {
     const WORDS: usize = 128;
 
     fn word(&mut self, index: u64) -> &mut u64 {
-        let place = usize::try_from(index % Self::WORDS as u64).unwrap_or(0);
-        &mut self.0[place]
+        let slot = usize::try_from(index % Self::WORDS as u64).unwrap_or(0);
+        &mut self.0[slot]
     }
 
     /// Forgets what stood at the places of the words behind that of `newest`, up to that of `number`.
@@ -404,21 +404,21 @@ impl Ring {
 
 /// What a number that only rises was a while ago.
 #[derive(Debug, Default)]
-struct Past {
-    /// At least [`AGE`] ago, and at most twice that while it is followed all the time. A process that was paused meanwhile
+struct DelayedSequence {
+    /// At least [`RECENT_AGE`] ago, and at most twice that while it is followed all the time. A process that was paused meanwhile
     /// has forgotten nothing of what it said before, so that is no older than the node itself.
-    before: u64,
-    noted: u64,
-    noted_at: Duration,
+    delayed: u64,
+    sample: u64,
+    sampled_at: Duration,
 }
 
-impl Past {
+impl DelayedSequence {
     /// Notes that it is `number` now.
-    fn follow(&mut self, number: u64, now: Duration) {
-        if now.saturating_sub(self.noted_at) >= AGE {
-            self.before = self.noted;
-            self.noted = number;
-            self.noted_at = now;
+    fn update(&mut self, number: u64, now: Duration) {
+        if now.saturating_sub(self.sampled_at) >= RECENT_AGE {
+            self.delayed = self.sample;
+            self.sample = number;
+            self.sampled_at = now;
         }
     }
 }

@@ -19,10 +19,10 @@ use weir_core::replica::ReplicaId;
 use weir_telemetry::log::{debug, info, warn};
 
 use super::fragment::{self, Content, Reassembly};
-use super::legacy_replay::Unnumbered;
-use super::replay::{Greeting, ReplayGuard};
+use super::legacy_replay::LegacyGuard;
+use super::replay::{ReplayHandshake, ReplayGuard};
 use super::stats::TransportCounters;
-use crate::crypto::nonce::{Life, Numbers};
+use crate::crypto::nonce::{IncarnationId, Sequencer};
 use crate::crypto::seal::Envelope;
 
 /// Asked of the kernel for each direction: a burst of thousands of datagrams fits while the thread is
@@ -32,8 +32,8 @@ const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 const RECEIVE_BYTES_MAX: usize = 65_535;
 /// How often, a millisecond apart, room is looked for in a full send buffer before a datagram is dropped: what is lost is
 /// repaired.
-const SEND_LOOKS_MAX: u32 = 10;
-const SEND_LOOK: Duration = Duration::from_millis(1);
+const SEND_RETRIES_MAX: u32 = 10;
+const SEND_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// A bound socket that no runtime knows yet.
 pub(crate) struct BoundSocket {
@@ -96,7 +96,7 @@ pub(crate) struct Transport {
     /// Only watched for what can be read: each datagram that has left would wake the thread once more.
     socket: AsyncFd<StdUdpSocket>,
     envelope: Arc<ArcSwap<Envelope>>,
-    numbers: Numbers,
+    sequence: Sequencer,
     counters: TransportCounters,
     // An IPv6 socket reaches IPv4 peers by their mapped addresses.
     is_ipv6: bool,
@@ -120,7 +120,7 @@ impl Transport {
             is_ipv6: bound.address.is_ipv6(),
             socket: socket?,
             envelope,
-            numbers: Numbers::of(Life::random(&mut StdRng::from_os_rng())),
+            sequence: Sequencer::new(IncarnationId::random(&mut StdRng::from_os_rng())),
             counters: TransportCounters::default(),
             plaintext_bytes_max: datagram_bytes.saturating_sub(Envelope::OVERHEAD_BYTES),
         })
@@ -139,26 +139,26 @@ impl Transport {
         self.envelope.load().is_sealed()
     }
 
-    fn seal(&self, parts: &[&[u8]], datagram: &mut Vec<u8>) {
+    fn encrypt(&self, parts: &[&[u8]], datagram: &mut Vec<u8>) {
         let envelope = self.envelope.load();
-        envelope.seal_numbered(self.numbers.next(), parts, datagram);
+        envelope.encrypt_sequenced(self.sequence.next(), parts, datagram);
     }
 
     /// Sends `greeting` at once or not at all: the next datagram from there brings another.
-    fn greet(&self, to: SocketAddr, greeting: Greeting) {
+    fn send_handshake(&self, to: SocketAddr, handshake: ReplayHandshake) {
         let mut datagram = Vec::new();
-        self.seal(&[&greeting.to_plaintext()], &mut datagram);
+        self.encrypt(&[&handshake.to_plaintext()], &mut datagram);
         self.count_sent(to, self.socket.get_ref().send_to(&datagram, self.target(to)));
     }
 
     async fn send(&self, to: SocketAddr, datagram: &[u8]) {
         let target = self.target(to);
-        for _ in 0..=SEND_LOOKS_MAX {
+        for _ in 0..=SEND_RETRIES_MAX {
             let sent = self.socket.get_ref().send_to(datagram, target);
             if !matches!(&sent, Err(error) if error.kind() == io::ErrorKind::WouldBlock) {
                 return self.count_sent(to, sent);
             }
-            tokio::time::sleep(SEND_LOOK).await;
+            tokio::time::sleep(SEND_RETRY_DELAY).await;
         }
         self.counters.send_blocked.add(1);
     }
@@ -212,7 +212,7 @@ impl Sender {
             );
             return;
         }
-        self.seal(&[fragment::FRAME_HEADER, frame]);
+        self.encrypt(&[fragment::FRAME_HEADER, frame]);
         for address in to {
             self.transport.send(*address, &self.datagram).await;
         }
@@ -224,7 +224,7 @@ impl Sender {
         match fragment::split(message, self.message_id, self.transport.plaintext_bytes_max) {
             Ok(pieces) => {
                 for (header, payload) in pieces {
-                    self.seal(&[header.as_slice(), payload]);
+                    self.encrypt(&[header.as_slice(), payload]);
                     self.transport.send(to, &self.datagram).await;
                 }
             }
@@ -235,8 +235,8 @@ impl Sender {
         }
     }
 
-    fn seal(&mut self, parts: &[&[u8]]) {
-        self.transport.seal(parts, &mut self.datagram);
+    fn encrypt(&mut self, parts: &[&[u8]]) {
+        self.transport.encrypt(parts, &mut self.datagram);
     }
 }
 
@@ -248,7 +248,7 @@ pub(crate) enum Received<'a> {
     /// A whole membership message and where to answer.
     Message(SocketAddr, Vec<u8>),
     /// A membership message that may be old: whoever is there is to be called, and says what is true now.
-    Unproven(SocketAddr),
+    Unverified(SocketAddr),
     /// Something that was counted, or a fragment that completes nothing yet.
     Nothing,
 }
@@ -259,7 +259,7 @@ pub(crate) struct Receiver {
     datagram: Box<[u8]>,
     reassembly: Reassembly,
     guard: ReplayGuard,
-    unnumbered: Unnumbered,
+    legacy_guard: LegacyGuard,
     rng: StdRng,
 }
 
@@ -267,18 +267,18 @@ impl Receiver {
     /// The receiver of the replica `me`.
     pub(crate) fn new(transport: Arc<Transport>, me: &ReplicaId) -> Self {
         Self {
-            guard: ReplayGuard::new(transport.numbers.life()),
+            guard: ReplayGuard::new(transport.sequence.incarnation()),
             transport,
             datagram: vec![0; RECEIVE_BYTES_MAX].into(),
             reassembly: Reassembly::default(),
-            unnumbered: Unnumbered::new(me),
+            legacy_guard: LegacyGuard::new(me),
             rng: StdRng::from_os_rng(),
         }
     }
 
     /// Whether some live member does not number what it sends.
-    pub(crate) fn set_unnumbered_members(&mut self, has_members: bool) {
-        self.unnumbered.has_members = has_members;
+    pub(crate) fn set_legacy_peers(&mut self, has_legacy_peers: bool) {
+        self.legacy_guard.has_legacy_peers = has_legacy_peers;
     }
 
     /// Waits until something may have arrived.
@@ -292,13 +292,13 @@ impl Receiver {
     /// The next datagram, or `None` when none is waiting.
     pub(crate) fn receive(&mut self, now: Duration) -> Option<Received<'_>> {
         let counters = &self.transport.counters;
-        let refused = self.guard.tick(self.transport.numbers.newest(), now);
-        counters.replayed.add(refused.replayed);
-        counters.unproven.add(refused.unproven);
-        if let Some(held) = self.guard.next_proven() {
-            let plaintext = self.datagram.get_mut(..held.plaintext.len())?;
-            plaintext.copy_from_slice(&held.plaintext);
-            return Some(read(plaintext, held.from, &mut self.reassembly, counters, now));
+        let rejected = self.guard.tick(self.transport.sequence.last(), now);
+        counters.replayed.add(rejected.replayed);
+        counters.unverified.add(rejected.unverified);
+        if let Some(pending) = self.guard.next_verified() {
+            let plaintext = self.datagram.get_mut(..pending.plaintext.len())?;
+            plaintext.copy_from_slice(&pending.plaintext);
+            return Some(decode(plaintext, pending.from, &mut self.reassembly, counters, now));
         }
         let socket = &self.transport.socket;
         let received = socket.try_io(Interest::READABLE, |socket| socket.recv_from(&mut self.datagram));
@@ -317,28 +317,28 @@ impl Receiver {
         let from = SocketAddr::new(from.ip().to_canonical(), from.port());
         let datagram = self.datagram.get_mut(..length)?;
         let envelope = self.transport.envelope.load();
-        let (stamp, plaintext) = match envelope.open_numbered(datagram) {
+        let (stamp, plaintext) = match envelope.decrypt_sequenced(datagram) {
             Ok(opened) => opened,
             Err(reason) => {
-                counters.refuse(reason);
+                counters.count_rejected(reason);
                 debug!(%from, %reason, "gossip datagram rejected");
                 return Some(Received::Nothing);
             }
         };
         let Some(stamp) = stamp else {
             return Some(if envelope.is_sealed() {
-                read_unnumbered(plaintext, from, &mut self.unnumbered, counters, now)
+                decode_legacy(plaintext, from, &mut self.legacy_guard, counters, now)
             } else {
                 // Anybody can make one of these, so that a number would prove nothing.
-                read(plaintext, from, &mut self.reassembly, counters, now)
+                decode(plaintext, from, &mut self.reassembly, counters, now)
             });
         };
-        let judgement = self.guard.judge(stamp, from, plaintext, now, &mut self.rng);
-        if let Some(greeting) = judgement.reply {
-            self.transport.greet(from, greeting);
+        let decision = self.guard.check(stamp, from, plaintext, now, &mut self.rng);
+        if let Some(handshake) = decision.reply {
+            self.transport.send_handshake(from, handshake);
         }
-        Some(if judgement.is_taken {
-            read(plaintext, from, &mut self.reassembly, counters, now)
+        Some(if decision.is_accepted {
+            decode(plaintext, from, &mut self.reassembly, counters, now)
         } else {
             Received::Nothing
         })
@@ -346,7 +346,7 @@ impl Receiver {
 }
 
 /// What `plaintext` carries, put together with the fragments in `reassembly`.
-fn read<'a>(
+fn decode<'a>(
     plaintext: &'a [u8],
     from: SocketAddr,
     reassembly: &mut Reassembly,
@@ -370,29 +370,29 @@ fn read<'a>(
     }
 }
 
-/// As [`read`], for what a node of the first release sealed, now or earlier.
-fn read_unnumbered<'a>(
+/// As [`decode`], for what a node of the first release sealed, now or earlier.
+fn decode_legacy<'a>(
     plaintext: &'a [u8],
     from: SocketAddr,
-    unnumbered: &mut Unnumbered,
+    guard: &mut LegacyGuard,
     counters: &TransportCounters,
     now: Duration,
 ) -> Received<'a> {
-    let received = read(plaintext, from, &mut unnumbered.reassembly, counters, now);
-    let is_unproven = match &received {
-        Received::Frame(_) => !unnumbered.has_members,
-        Received::Message(_, message) if unnumbered.names_us(message) => false,
-        Received::Message(_, message) if !Unnumbered::has_news(message) => return Received::Nothing,
+    let received = decode(plaintext, from, &mut guard.reassembly, counters, now);
+    let is_unverified = match &received {
+        Received::Frame(_) => !guard.has_legacy_peers,
+        Received::Message(_, message) if guard.has_local_id(message) => false,
+        Received::Message(_, message) if !LegacyGuard::may_have_changes(message) => return Received::Nothing,
         Received::Message(..) => true,
-        Received::Unproven(_) | Received::Nothing => false,
+        Received::Unverified(_) | Received::Nothing => false,
     };
-    if !is_unproven {
+    if !is_unverified {
         return received;
     }
-    counters.unproven.add(1);
+    counters.unverified.add(1);
     let is_message = matches!(received, Received::Message(..));
-    if is_message && unnumbered.may_call(now) {
-        Received::Unproven(from)
+    if is_message && guard.allow_handshake(now) {
+        Received::Unverified(from)
     } else {
         Received::Nothing
     }

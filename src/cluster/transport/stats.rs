@@ -2,15 +2,15 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::crypto::seal::OpenError;
+use crate::crypto::seal::DecryptError;
 
 /// A total that only rises. Relaxed: each is read alone, for display.
 #[derive(Debug, Default)]
 pub(crate) struct Total(AtomicU64);
 
 impl Total {
-    pub(crate) fn add(&self, more: u64) {
-        self.0.fetch_add(more, Ordering::Relaxed);
+    pub(crate) fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     pub(crate) fn get(&self) -> u64 {
@@ -33,7 +33,7 @@ pub(crate) struct TransportCounters {
     pub(crate) queue_full: Total,
     pub(crate) incomplete: Total,
     pub(crate) replayed: Total,
-    pub(crate) unproven: Total,
+    pub(crate) unverified: Total,
     too_short: Total,
     unknown_version: Total,
     protection_mismatch: Total,
@@ -43,14 +43,14 @@ pub(crate) struct TransportCounters {
 }
 
 impl TransportCounters {
-    pub(crate) fn refuse(&self, reason: OpenError) {
+    pub(crate) fn count_rejected(&self, reason: DecryptError) {
         let total = match reason {
-            OpenError::TooShort => &self.too_short,
-            OpenError::UnknownVersion(_) => &self.unknown_version,
-            OpenError::ProtectionMismatch => &self.protection_mismatch,
-            OpenError::UnknownKey => &self.unknown_key,
-            OpenError::BadTag => &self.bad_tag,
-            OpenError::WrongCluster => &self.wrong_cluster,
+            DecryptError::TooShort => &self.too_short,
+            DecryptError::UnknownVersion(_) => &self.unknown_version,
+            DecryptError::ProtectionMismatch => &self.protection_mismatch,
+            DecryptError::UnknownKey => &self.unknown_key,
+            DecryptError::BadTag => &self.bad_tag,
+            DecryptError::WrongCluster => &self.wrong_cluster,
         };
         total.add(1);
     }
@@ -71,7 +71,7 @@ impl TransportCounters {
                 ("malformed", self.malformed.get()),
                 ("incomplete", self.incomplete.get()),
                 ("replayed", self.replayed.get()),
-                ("unproven", self.unproven.get()),
+                ("unproven", self.unverified.get()),
                 ("queue_full", self.queue_full.get()),
                 ("receive_error", self.receive_errors.get()),
                 ("send_error", self.send_errors.get()),

@@ -23,7 +23,7 @@ pub struct Cli {
 
 impl Cli {
     pub fn read(words: &[OsString]) -> Result<Self, Error> {
-        Self::from_current(current::Cli::read(words)?)
+        Self::from_current(current::Cli::parse_args(words)?)
     }
 
     fn current(&self) -> current::Cli {

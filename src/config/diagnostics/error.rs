@@ -112,7 +112,7 @@ impl ConfigErrors {
 
     /// Returns the errors with the paths of their values. The path is empty for an error that arose before parsing.
     #[doc(hidden)]
-    pub fn located(&self) -> impl Iterator<Item = (&KeyPath, &ConfigError)> {
+    pub fn with_paths(&self) -> impl Iterator<Item = (&KeyPath, &ConfigError)> {
         self.paths.iter().zip(&self.errors)
     }
 
@@ -150,13 +150,13 @@ impl fmt::Display for ConfigErrors {
 
 /// Collects errors while the rest is read on.
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct ErrorCollector {
     errors: std::cell::RefCell<Vec<(ConfigError, KeyPath)>>,
 }
 
-impl Report {
+impl ErrorCollector {
     /// Notes that the value at `at` is wrong.
-    pub fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
+    pub fn error(&self, at: &Location, problem: impl Into<String>, remedy: impl Into<String>) {
         let error = ConfigError {
             origin: at.origin.clone(),
             key: at.key.to_string(),
@@ -207,14 +207,14 @@ impl Report {
 
 /// The place of a value: where it was written and the key it has.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct Location {
     /// Where it was written.
     pub origin: Origin,
     /// Its key.
     pub key: KeyPath,
 }
 
-impl At {
+impl Location {
     /// The place of `key` in the section at this place.
     pub fn child(&self, key: &str) -> Self {
         Self {
@@ -228,13 +228,13 @@ impl At {
 pub fn nearest<'a>(text: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let text = text.to_lowercase();
     let distance = |name: &str| strsim::damerau_levenshtein(&text, name);
-    let (wrong, name) = names
+    let (edits, name) = names
         .into_iter()
         .filter(|name| name.len().abs_diff(text.len()) <= 3)
         .map(|name| (distance(name), name))
         .min()?;
     // A third of the letters wrong is a slip of the hand; more is another word.
-    (wrong * 3 <= name.len().max(3)).then_some(name)
+    (edits * 3 <= name.len().max(3)).then_some(name)
 }
 
 /// [`nearest`], as a remedy; empty when none is near.

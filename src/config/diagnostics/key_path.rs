@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 /// One step from a mapping or a list to one of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum PathStep {
     /// The value of this key, which can contain dots and brackets.
     Key(Arc<str>),
     /// The element at this index.
     Index(usize),
 }
 
-impl Step {
+impl PathStep {
     /// Returns whether it leads to the value of `key`.
     #[must_use]
     pub fn is_key(&self, key: &str) -> bool {
@@ -22,28 +22,28 @@ impl Step {
 
 /// The steps from the root to a value. Displays as `rules[0].windows[1]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KeyPath(Vec<Step>);
+pub struct KeyPath(Vec<PathStep>);
 
 impl KeyPath {
     /// Returns the path of `key` in the mapping at this path.
     #[must_use]
     pub fn child(&self, key: &str) -> Self {
-        self.then(Step::Key(key.into()))
+        self.join(PathStep::Key(key.into()))
     }
 
     /// Returns the path of an element of the list at this path.
     #[must_use]
     pub fn element(&self, index: usize) -> Self {
-        self.then(Step::Index(index))
+        self.join(PathStep::Index(index))
     }
 
     /// Returns its steps.
     #[must_use]
-    pub fn steps(&self) -> &[Step] {
+    pub fn steps(&self) -> &[PathStep] {
         &self.0
     }
 
-    fn then(&self, step: Step) -> Self {
+    fn join(&self, step: PathStep) -> Self {
         Self(self.0.iter().cloned().chain([step]).collect())
     }
 }
@@ -58,9 +58,9 @@ impl From<&str> for KeyPath {
 impl fmt::Display for KeyPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().enumerate().try_for_each(|(at, step)| match step {
-            Step::Key(key) if at == 0 => f.write_str(key),
-            Step::Key(key) => write!(f, ".{key}"),
-            Step::Index(index) => write!(f, "[{index}]"),
+            PathStep::Key(key) if at == 0 => f.write_str(key),
+            PathStep::Key(key) => write!(f, ".{key}"),
+            PathStep::Index(index) => write!(f, "[{index}]"),
         })
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use crate::diagnostics::error::Origin;
-use crate::schema::setting::{Absent, Key, Settings};
-use crate::schema::values::Values;
+use crate::schema::setting::{IfAbsent, Key, Settings};
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
 /// A setting as a flag and an environment variable, or as a variable alone.
@@ -50,9 +50,9 @@ impl Argument {
         }
     }
 
-    fn of(path: Vec<&'static str>, key: &Key) -> Option<Self> {
-        let variable = match (key.flag, key.variable) {
-            (Some(flag), _) => variable_of(flag.name),
+    fn from_key(path: Vec<&'static str>, key: &Key) -> Option<Self> {
+        let variable = match (key.flag, key.env_var) {
+            (Some(flag), _) => variable_name(flag.name),
             (None, variable) => variable?.to_owned(),
         };
         Some(Self {
@@ -62,8 +62,8 @@ impl Argument {
             value_name: key.flag.map_or("", |flag| flag.value_name),
             help: help(key),
             values: match key.values {
-                Values::Boolean => ArgumentValues::Switch,
-                Values::List(_) | Values::ListOfKeys(_) => ArgumentValues::Many,
+                ValueType::Boolean => ArgumentValues::Switch,
+                ValueType::List(_) | ValueType::ObjectList(_) => ArgumentValues::Many,
                 _ => ArgumentValues::One,
             },
             is_secret: key.is_secret(),
@@ -76,24 +76,24 @@ impl Argument {
 pub fn arguments() -> &'static [Argument] {
     static ARGUMENTS: LazyLock<Vec<Argument>> = LazyLock::new(|| {
         let mut arguments = Vec::new();
-        add(&ROOT, &[], &mut arguments);
+        collect_arguments(&ROOT, &[], &mut arguments);
         arguments
     });
     &ARGUMENTS
 }
 
-fn add(section: &Settings, above: &[&'static str], arguments: &mut Vec<Argument>) {
+fn collect_arguments(section: &Settings, prefix: &[&'static str], arguments: &mut Vec<Argument>) {
     for key in section.all_keys() {
-        let path = [above, &[key.name]].concat();
-        if let Values::Keys(below) = key.values {
-            add(below, &path, arguments);
+        let path = [prefix, &[key.name]].concat();
+        if let ValueType::Object(subsection) = key.values {
+            collect_arguments(subsection, &path, arguments);
         }
-        arguments.extend(Argument::of(path, key));
+        arguments.extend(Argument::from_key(path, key));
     }
 }
 
 /// The environment variable that stands for `flag`.
-pub(crate) fn variable_of(flag: &str) -> String {
+pub(crate) fn variable_name(flag: &str) -> String {
     let name = flag.trim_start_matches("--").replace('-', "_");
     format!("WEIR_{}", name.to_uppercase())
 }
@@ -101,9 +101,9 @@ pub(crate) fn variable_of(flag: &str) -> String {
 /// What the flag says of itself, and the default unless it says that, too.
 fn help(key: &Key) -> String {
     let default = match key.absent {
-        Absent::Wrong => "none".to_owned(),
-        Absent::Is(value) => value.to_owned(),
-        Absent::Means(words) => words.replace('`', ""),
+        IfAbsent::Error => "none".to_owned(),
+        IfAbsent::Default(value) => value.to_owned(),
+        IfAbsent::Described(words) => words.replace('`', ""),
     };
     if key.is_secret() || key.help.contains("[default: ") {
         key.help.to_owned()

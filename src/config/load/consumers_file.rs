@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::layer::Layer;
 use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
-use crate::tree::{Entry, Node, Value};
+use crate::tree::{MapEntry, Node, Value};
 
 /// Largest file of consumers: a hundred thousand with a key each, and room to spare.
 pub const CONSUMERS_FILE_BYTES_MAX: usize = 32 << 20;
@@ -38,7 +38,7 @@ impl Layer {
             nodes: NODES_MAX,
         };
         let root = yaml_parser::parse(name, text, bounds)?;
-        let wrong = |origin: &Origin| {
+        let invalid = |origin: &Origin| {
             ConfigError::new(
                 origin.clone(),
                 "a consumers file must contain only a `consumers` list",
@@ -46,7 +46,7 @@ impl Layer {
             )
         };
         let Value::Map(entries) = root.value else {
-            return Err(wrong(&root.origin).into());
+            return Err(invalid(&root.origin).into());
         };
         // A failed export leaves an empty file, or only its first line.
         if entries
@@ -70,7 +70,7 @@ impl Layer {
                 Value::List(nodes) if &*entry.key == "consumers" => {
                     self.append_consumers(entry.key_origin, nodes);
                 }
-                _ => return Err(wrong(&entry.key_origin).into()),
+                _ => return Err(invalid(&entry.key_origin).into()),
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Layer {
             // One alone may be written without a list; what is nothing at all is reported when it is read.
             Some(value @ Value::Null) => *value = Value::List(nodes),
             Some(_) => {}
-            None => entries.push(Entry {
+            None => entries.push(MapEntry {
                 key: "consumers".into(),
                 key_origin: origin.clone(),
                 node: Node {

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use super::yaml_parser;
 use crate::diagnostics::error::{ConfigError, ConfigErrors, Origin};
-use crate::schema::setting::Absent;
-use crate::schema::values::Values;
+use crate::schema::setting::IfAbsent;
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::tree::{Node, Value};
 
@@ -15,7 +15,7 @@ use crate::tree::{Node, Value};
 pub struct Layer {
     pub(crate) root: Node,
     /// What could not be laid over another layer.
-    pub(crate) conflicts: Vec<ConfigError>,
+    pub(crate) errors: Vec<ConfigError>,
     /// Warnings that arise while layers are merged and secrets are expanded.
     pub(crate) warnings: Vec<ConfigError>,
     /// The files that secrets were read from.
@@ -24,7 +24,7 @@ pub struct Layer {
 
 impl Default for Layer {
     fn default() -> Self {
-        Self::of(Node::map(Origin::Nowhere))
+        Self::from_root(Node::map(Origin::Nowhere))
     }
 }
 
@@ -36,20 +36,20 @@ impl Layer {
     /// such a file would count as an empty one. Keys and values are not checked here.
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
         let root = yaml_parser::parse(name, text, yaml_parser::BOUNDS)?;
-        if let Some(error) = foreign_format(&root) {
+        if let Some(error) = detect_foreign_format(&root) {
             return Err(error.into());
         }
         match root.value {
-            Value::Map(_) => Ok(Self::of(root)),
-            _ => Err(root.no_section().into()),
+            Value::Map(_) => Ok(Self::from_root(root)),
+            _ => Err(root.not_a_mapping().into()),
         }
     }
 
     /// What `root` says, which is a map.
-    pub(crate) fn of(root: Node) -> Self {
+    pub(crate) fn from_root(root: Node) -> Self {
         Self {
             root,
-            conflicts: Vec::new(),
+            errors: Vec::new(),
             warnings: Vec::new(),
             secret_files: Vec::new(),
         }
@@ -96,7 +96,7 @@ impl Layer {
 
     /// Notes that what `origin` says makes no sense here.
     pub fn refuse(&mut self, origin: Origin, problem: &str, remedy: &str) {
-        self.conflicts.push(ConfigError::new(origin, problem, remedy));
+        self.errors.push(ConfigError::new(origin, problem, remedy));
     }
 
     /// Adds a warning about what `origin` sets.
@@ -113,8 +113,8 @@ impl Layer {
     }
 
     /// Whether the setting `key`, such as `upstreams[0].retries.on`, has a value other than its default.
-    pub(crate) fn customizes(&self, key: &str) -> bool {
-        let root = (&self.root, Values::Keys(&ROOT), Absent::Wrong);
+    pub(crate) fn is_customized(&self, key: &str) -> bool {
+        let root = (&self.root, ValueType::Object(&ROOT), IfAbsent::Error);
         let found = key.split('.').try_fold(root, |(node, values, _), step| {
             let (name, index) = step.split_once('[').unwrap_or((step, ""));
             let (values, setting) = values.child(name).expect("the key is a setting");
@@ -168,7 +168,7 @@ impl Layer {
             if let (Some(upper), Some(under)) = (self.root.get(key), lower.root.get(key))
                 && !under.node.is_empty_list()
             {
-                self.conflicts.push(ConfigError::new(
+                self.errors.push(ConfigError::new(
                     upper.node.origin.clone(),
                     format!("cannot be combined with `{key}` of {}", under.key_origin),
                     "remove one of them",
@@ -185,18 +185,18 @@ impl Layer {
                 "set all listeners in the file",
             );
         }
-        self.conflicts.append(&mut lower.conflicts);
+        self.errors.append(&mut lower.errors);
         self.warnings.append(&mut lower.warnings);
         self.secret_files.append(&mut lower.secret_files);
         Self {
-            root: self.root.over(lower.root),
+            root: self.root.merge_over(lower.root),
             ..self
         }
     }
 }
 
 impl Node {
-    fn differs_from_default(&self, values: Values, absent: Absent) -> bool {
+    fn differs_from_default(&self, values: ValueType, absent: IfAbsent) -> bool {
         if let Value::Map(entries) = &self.value {
             return entries.iter().any(|entry| match values.child(&entry.key) {
                 Some((values, Some(key))) => entry.node.differs_from_default(values, key.absent),
@@ -205,13 +205,13 @@ impl Node {
         }
         let texts: Option<Vec<_>> = self.elements().iter().map(Self::as_text).collect();
         let text = texts.map(|texts| texts.join(", "));
-        let is_default = matches!(absent, Absent::Is(default) if text.as_deref() == Some(default.trim_matches(['[', ']'])));
+        let is_default = matches!(absent, IfAbsent::Default(default) if text.as_deref() == Some(default.trim_matches(['[', ']'])));
         !self.is_empty() && !is_default && !matches!(text.as_deref(), Some("off" | "false"))
     }
 }
 
 /// Recognizes a file in another format, which would otherwise produce an error for each key.
-pub(crate) fn foreign_format(root: &Node) -> Option<ConfigError> {
+pub(crate) fn detect_foreign_format(root: &Node) -> Option<ConfigError> {
     let formats = [
         (
             "_format_version",

@@ -3,14 +3,14 @@
 use std::borrow::Borrow;
 
 use super::layer::Layer;
-use crate::diagnostics::error::{ConfigErrors, Report};
+use crate::diagnostics::error::{ConfigErrors, ErrorCollector};
 use crate::diagnostics::key_path::KeyPath;
 use crate::model::counter_names::CounterNames;
 use crate::model::proxy::DownstreamConfig;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 use crate::schema::section_reader::Section;
 use crate::sections::limiter::{limits, ratelimit, snapshot};
-use crate::sections::names::Names;
+use crate::sections::names::NameRegistry;
 use crate::sections::observability::{access_log, log, tracing};
 use crate::sections::replication::{bounded, cluster, sync};
 use crate::sections::server::{admin, kubernetes, listeners, node_id, proxy, reload};
@@ -19,26 +19,26 @@ use crate::sections::traffic;
 use crate::{Config, load};
 
 /// Reads and checks a whole configuration.
-pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Config, ConfigErrors> {
-    let report = Report::default();
+pub(crate) fn resolve(layer: &Layer, surroundings: &HostInfo) -> Result<Config, ConfigErrors> {
+    let report = ErrorCollector::default();
     let mut root = Section::open(&layer.root, KeyPath::default(), &report);
     let node_id = node_id::read(&mut root, surroundings, &report);
-    let mut names = Names::default();
+    let mut names = NameRegistry::default();
     let (listen, forward_auth) = listeners::read(&mut root, &mut names.listeners, &report);
     names.is_forward_auth_only = !listen.is_empty() && forward_auth.len() == listen.len();
     let admin = admin::read(&mut root, &listen, &report);
     let cluster = cluster::read(&mut root, surroundings, &report);
     let sync = sync::read(&mut root);
     let bounded = bounded::read(&mut root, &cluster, &sync, &report);
-    let (mut limits, everywhere, table_size_origin) = limits::read(&mut root, &report);
-    let taken = [
+    let (mut limits, global_selectors, table_size_origin) = limits::read(&mut root, &report);
+    let used_addresses = [
         (
             "the proxy",
             listen.iter().map(|found| found.value.address).collect(),
         ),
         ("the admin API", vec![admin.listen]),
     ];
-    let ratelimit = ratelimit::read(&mut root, &taken, (sync.mode, &bounded), &report);
+    let ratelimit = ratelimit::read(&mut root, &used_addresses, (sync.mode, &bounded), &report);
     let (kubernetes, tenancy) = kubernetes::read(&mut root, &report);
     // A node may serve other proxies only, or what is in the cluster's objects.
     let may_forward_nothing = root.is_section("ratelimit") || kubernetes.enabled;
@@ -47,7 +47,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Conf
         &mut root,
         names,
         modes,
-        everywhere,
+        global_selectors,
         may_forward_nothing,
         surroundings,
         &report,
@@ -56,7 +56,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Conf
     limits.deny = traffic.deny;
     limits.rules = traffic.rules;
     limits.rules.extend(ratelimit.rules().map(Into::into));
-    let snapshot_at = root.at_of("limits").child("snapshot");
+    let snapshot_at = root.locate("limits").child("snapshot");
     snapshot::check(&snapshot_at, &limits, &sync, &report);
     let consumers_file = root.value("consumers_file", path).map(|found| found.value);
     let (proxy, address_header) = proxy::read(&mut root, surroundings);
@@ -66,7 +66,7 @@ pub(crate) fn resolve(layer: &Layer, surroundings: &Surroundings) -> Result<Conf
     let log = log::read(&mut root);
     let reload = reload::read(&mut root);
     root.finish();
-    report.add_causes(layer.conflicts.clone(), layer.warnings.clone());
+    report.add_causes(layer.errors.clone(), layer.warnings.clone());
     if let Some(errors) = report.into_errors() {
         return Err(errors);
     }
@@ -110,7 +110,7 @@ impl Config {
     /// # Errors
     /// Everything that is wrong, not only the first: unknown keys, values out of range, names that do
     /// not exist, settings that contradict one another.
-    pub fn resolve(layer: impl Borrow<Layer>, surroundings: &Surroundings) -> Result<Self, ConfigErrors> {
+    pub fn resolve(layer: impl Borrow<Layer>, surroundings: &HostInfo) -> Result<Self, ConfigErrors> {
         load::resolve::resolve(layer.borrow(), surroundings)
     }
 
@@ -119,6 +119,6 @@ impl Config {
     /// # Errors
     /// As [`Config::resolve`] and [`Layer::from_yaml`].
     pub fn from_yaml(name: &str, text: &str) -> Result<Self, ConfigErrors> {
-        Self::resolve(Layer::from_yaml(name, text)?, &Surroundings::default())
+        Self::resolve(Layer::from_yaml(name, text)?, &HostInfo::default())
     }
 }

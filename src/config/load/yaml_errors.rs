@@ -4,7 +4,7 @@
 
 use granit_parser::{ErrorKind, ScanError};
 
-use crate::schema::values::Values;
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::text::scalars::shown;
 
@@ -14,8 +14,8 @@ pub(crate) fn explain(error: &ScanError, text: &str) -> (String, &'static str) {
     let (line, above) = lines
         .split_last()
         .map_or(("", &[][..]), |(line, above)| (line, above));
-    let problem = match quoted(&Line::new(line), above) {
-        Some(quoted) => format!("invalid YAML: {} (in `{}`)", error.kind(), shown(&quoted)),
+    let problem = match safe_excerpt(&Line::new(line), above) {
+        Some(excerpt) => format!("invalid YAML: {} (in `{}`)", error.kind(), shown(&excerpt)),
         None => format!("invalid YAML: {}", error.kind()),
     };
     // The parser may notice a missing separator only on the next line.
@@ -108,9 +108,9 @@ impl<'t> Line<'t> {
 }
 
 /// Returns the part of `line` that is safe to show.
-fn quoted(line: &Line<'_>, above: &[&str]) -> Option<String> {
+fn safe_excerpt(line: &Line<'_>, above: &[&str]) -> Option<String> {
     let dash = if line.is_item { "- " } else { "" };
-    let setting = setting_of(line, above).filter(|values| values.secret_form().is_none());
+    let setting = setting_of(line, above).filter(|values| values.secret_format().is_none());
     // Further keys and the credentials of URLs may be secrets.
     let is_single = !line.value.contains(['{', '@', '?'])
         && (!line.value.contains(": ") || (line.key == Some("by") && line.value.matches(':').count() == 1));
@@ -127,7 +127,7 @@ fn quoted(line: &Line<'_>, above: &[&str]) -> Option<String> {
 }
 
 /// Finds the setting of `line` by the indentation of the lines `above` it.
-fn setting_of(line: &Line<'_>, above: &[&str]) -> Option<Values> {
+fn setting_of(line: &Line<'_>, above: &[&str]) -> Option<ValueType> {
     let (mut keys, mut column) = (Vec::from_iter(line.key), line.column);
     for parent in above.iter().rev().map(|line| Line::new(line)) {
         if let Some(key) = parent.key.filter(|_| parent.column < column) {
@@ -136,5 +136,5 @@ fn setting_of(line: &Line<'_>, above: &[&str]) -> Option<Values> {
         }
     }
     let mut keys = keys.into_iter().rev();
-    keys.try_fold(Values::Keys(&ROOT), |values, key| Some(values.child(key)?.0))
+    keys.try_fold(ValueType::Object(&ROOT), |values, key| Some(values.child(key)?.0))
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use granit_parser::{Event, Marker, Parser, ScalarStyle, ScanError};
 
 use crate::diagnostics::error::{ConfigError, Origin};
-use crate::tree::{Entry, Node, Value};
+use crate::tree::{MapEntry, Node, Value};
 use crate::yaml::{Bounds, Budget};
 
 /// Largest configuration file: ten thousand routes and as many upstreams with long names are half of it.
@@ -21,10 +21,10 @@ pub const FILE_BYTES_MAX: usize = 8 << 20;
 const NODES_MAX: usize = 500_000;
 
 /// The key under which a section takes over the keys of others (<https://yaml.org/type/merge.html>).
-const MERGE: &str = "<<";
+const MERGE_KEY: &str = "<<";
 
 /// Most texts that the values of one file share. Keys and common values appear early, and a larger set would only hold unique ones.
-const SHARED_TEXTS_MAX: usize = 1024;
+const INTERNED_MAX: usize = 1024;
 
 /// Those of a configuration.
 pub(crate) const BOUNDS: Bounds = Bounds {
@@ -37,7 +37,7 @@ pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError
     let documents = parse_documents(name, text, bounds)?;
     if let Some(second) = documents.get(1) {
         return Err(ConfigError::new(
-            second.begins.clone(),
+            second.start.clone(),
             "multiple YAML documents are not supported",
             "use one document per file",
         ));
@@ -49,14 +49,14 @@ pub fn parse(name: &str, text: &str, bounds: Bounds) -> Result<Node, ConfigError
 /// One of the documents of a file.
 pub struct Document {
     /// Where it begins: at its dashes, if it has them.
-    pub begins: Origin,
+    pub start: Origin,
     /// What it says; a map where it says nothing.
     pub root: Node,
 }
 
 /// Reads all YAML documents of a text.
 pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Document>, ConfigError> {
-    let mut builder = Builder::new(name);
+    let mut builder = TreeBuilder::new(name);
     let mut budget = Budget::new(bounds);
     if let Err(exceeded) = budget.begin(text) {
         return Err(ConfigError::new(builder.origin(1, 1), exceeded.to_string(), ""));
@@ -67,22 +67,22 @@ pub fn parse_documents(name: &str, text: &str, bounds: Bounds) -> Result<Vec<Doc
         if let Err(exceeded) = budget.count(&event) {
             return Err(ConfigError::new(origin, exceeded.to_string(), ""));
         }
-        builder.event(event, origin)?;
+        builder.handle_event(event, origin)?;
     }
     Ok(builder.documents)
 }
 
 /// A list or map whose end has not come yet.
-struct Open {
+struct OpenCollection {
     node: Node,
     /// The key that waits for its value.
-    key: Option<(Arc<str>, Origin)>,
+    pending_key: Option<(Arc<str>, Origin)>,
     /// The maps whose keys this one takes over where it has none of its own. The first that has a key decides.
     merged: Vec<Node>,
     anchor: usize,
 }
 
-impl Open {
+impl OpenCollection {
     /// The whole of it, with the keys that it takes over.
     fn close(self) -> Node {
         let Self { mut node, merged, .. } = self;
@@ -97,8 +97,8 @@ impl Open {
             entries.extend(others.filter(|entry| known.insert(Arc::clone(&entry.key))));
         }
         match &mut node.value {
-            Value::List(nodes) => trim(nodes),
-            Value::Map(entries) => trim(entries),
+            Value::List(nodes) => shrink(nodes),
+            Value::Map(entries) => shrink(entries),
             Value::Null | Value::Scalar(_) => {}
         }
         node
@@ -106,68 +106,68 @@ impl Open {
 }
 
 /// Frees the spare capacity of `items`. With `shrink_to_fit`, mimalloc keeps a block that is at least half used.
-fn trim<T>(items: &mut Vec<T>) {
+fn shrink<T>(items: &mut Vec<T>) {
     let mut exact = Vec::with_capacity(items.len());
     exact.append(items);
     *items = exact;
 }
 
 /// What a section can merge: another one, or a list of them.
-fn maps(node: Node) -> Result<Vec<Node>, ConfigError> {
+fn merge_sources(node: Node) -> Result<Vec<Node>, ConfigError> {
     let is_map = |node: &Node| matches!(node.value, Value::Map(_));
     match node.value {
         Value::Map(_) => Ok(vec![node]),
         Value::List(nodes) if nodes.iter().all(is_map) => Ok(nodes),
         _ => Err(ConfigError {
-            problem: format!("`{MERGE}` expects a mapping, found {}", node.kind()),
+            problem: format!("`{MERGE_KEY}` expects a mapping, found {}", node.kind()),
             origin: node.origin,
             key: String::new(),
-            remedy: format!("use an alias of a mapping (`{MERGE}: *name`), or a list of such aliases"),
+            remedy: format!("use an alias of a mapping (`{MERGE_KEY}: *name`), or a list of such aliases"),
         }),
     }
 }
 
 /// Builds the tree from events without recursion.
-struct Builder {
+struct TreeBuilder {
     file: Arc<str>,
-    open: Vec<Open>,
+    stack: Vec<OpenCollection>,
     documents: Vec<Document>,
     /// Where the document that is read begins.
-    begins: Origin,
+    document_start: Origin,
     anchors: HashMap<usize, Node>,
-    texts: HashSet<Arc<str>>,
+    interned: HashSet<Arc<str>>,
 }
 
-impl Builder {
+impl TreeBuilder {
     fn new(name: &str) -> Self {
         Self {
             file: name.into(),
-            open: Vec::new(),
+            stack: Vec::new(),
             documents: Vec::new(),
-            begins: Origin::Nowhere,
+            document_start: Origin::Nowhere,
             anchors: HashMap::new(),
-            texts: HashSet::new(),
+            interned: HashSet::new(),
         }
     }
 
-    fn event(&mut self, event: Event<'_>, origin: Origin) -> Result<(), ConfigError> {
+    fn handle_event(&mut self, event: Event<'_>, origin: Origin) -> Result<(), ConfigError> {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
-                self.refuse_tag(tag.is_some(), &origin)?;
+                self.reject_tag(tag.is_some(), &origin)?;
                 let value = self.scalar(&text, style);
                 self.finish(Node { origin, value }, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
-                self.refuse_tag(tag.is_some(), &origin)?;
+                self.reject_tag(tag.is_some(), &origin)?;
                 self.start(origin, Value::List(Vec::new()), anchor);
                 Ok(())
             }
             Event::MappingStart(_, anchor, tag) => {
-                self.refuse_tag(tag.is_some(), &origin)?;
+                self.reject_tag(tag.is_some(), &origin)?;
                 self.start(origin, Value::Map(Vec::new()), anchor);
                 Ok(())
             }
-            Event::SequenceEnd | Event::MappingEnd => match self.open.pop() {
+            Event::SequenceEnd | Event::MappingEnd => match self.stack.pop() {
                 Some(open) => {
                     let anchor = open.anchor;
                     self.finish(open.close(), anchor)
@@ -176,7 +176,7 @@ impl Builder {
             },
             Event::Alias(anchor) => self.alias(anchor, origin),
             Event::DocumentStart(..) => {
-                self.begins = origin;
+                self.document_start = origin;
                 Ok(())
             }
             _ => Ok(()),
@@ -188,18 +188,18 @@ impl Builder {
         if style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
             return Value::Null;
         }
-        let text = self.texts.get(text).map_or_else(|| text.into(), Arc::clone);
-        if self.texts.len() < SHARED_TEXTS_MAX {
-            self.texts.insert(Arc::clone(&text));
+        let text = self.interned.get(text).map_or_else(|| text.into(), Arc::clone);
+        if self.interned.len() < INTERNED_MAX {
+            self.interned.insert(Arc::clone(&text));
         }
         Value::Scalar(text)
     }
 
     fn start(&mut self, origin: Origin, value: Value, anchor: usize) {
         let node = Node { origin, value };
-        self.open.push(Open {
+        self.stack.push(OpenCollection {
             node,
-            key: None,
+            pending_key: None,
             merged: Vec::new(),
             anchor,
         });
@@ -210,13 +210,13 @@ impl Builder {
         if anchor > 0 {
             self.anchors.insert(anchor, node.clone());
         }
-        self.hang(node)
+        self.attach(node)
     }
 
-    fn hang(&mut self, node: Node) -> Result<(), ConfigError> {
-        let Some(open) = self.open.last_mut() else {
+    fn attach(&mut self, node: Node) -> Result<(), ConfigError> {
+        let Some(open) = self.stack.last_mut() else {
             self.documents.push(Document {
-                begins: self.begins.clone(),
+                start: self.document_start.clone(),
                 root: match node.value {
                     Value::Null => Node::map(node.origin),
                     _ => node,
@@ -224,16 +224,16 @@ impl Builder {
             });
             return Ok(());
         };
-        match (&mut open.node.value, open.key.take()) {
+        match (&mut open.node.value, open.pending_key.take()) {
             (Value::List(nodes), _) => nodes.push(node),
-            (Value::Map(_), Some((key, _))) if *key == *MERGE => open.merged.append(&mut maps(node)?),
-            (Value::Map(entries), Some((key, key_origin))) => entries.push(Entry {
+            (Value::Map(_), Some((key, _))) if *key == *MERGE_KEY => open.merged.append(&mut merge_sources(node)?),
+            (Value::Map(entries), Some((key, key_origin))) => entries.push(MapEntry {
                 key,
                 key_origin,
                 node,
             }),
             (Value::Map(_), None) => match node.value {
-                Value::Scalar(key) => open.key = Some((key, node.origin)),
+                Value::Scalar(key) => open.pending_key = Some((key, node.origin)),
                 _ => {
                     return Err(ConfigError::new(
                         node.origin.clone(),
@@ -255,10 +255,10 @@ impl Builder {
                 "replace the alias with a value",
             ));
         };
-        self.hang(node.clone())
+        self.attach(node.clone())
     }
 
-    fn refuse_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
+    fn reject_tag(&self, tagged: bool, origin: &Origin) -> Result<(), ConfigError> {
         if tagged {
             return Err(ConfigError::new(
                 origin.clone(),

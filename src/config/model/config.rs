@@ -154,7 +154,7 @@ impl Config {
 
     /// Whether some rule counts with the peers from the start.
     #[must_use]
-    pub fn counts_together(&self) -> bool {
+    pub fn shares_counters(&self) -> bool {
         let mut rules = self.limits.rules.iter();
         rules.any(|rule| rule.mode.unwrap_or(self.sync.mode) != SyncMode::Local)
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use weir_rules::{HeaderSettings, IpPrefixes, Overflow, Who};
+use weir_rules::{HeaderSettings, IpPrefixes, OverflowPolicy, Selector};
 
 use crate::model::rules::definition::RuleDefinition;
 use crate::text::format::text;
@@ -17,15 +17,15 @@ pub struct LimitsConfig {
     /// What clients are told of their limits.
     pub headers: HeaderSettings,
     /// What becomes of a request under a bounded rule that finds no room to count in.
-    pub overflow: Overflow,
+    pub overflow: OverflowPolicy,
     /// How much of an address names a client.
     pub ip_prefixes: IpPrefixes,
     /// How many bytes operators are shown of what a client is counted as; 0: nothing.
     pub name_bytes: usize,
     /// Whom all rules spare.
-    pub exempt: Vec<Who>,
+    pub exempt: Vec<Selector>,
     /// Who is refused, on every route.
-    pub deny: Vec<Who>,
+    pub deny: Vec<Selector>,
     /// Where counts of long windows are kept on disk, if they are.
     pub snapshot: Option<SnapshotConfig>,
     /// The rules, those of the rate limit service at the end.
@@ -33,7 +33,7 @@ pub struct LimitsConfig {
 }
 
 /// Shorter windows are not kept: they are over, or nearly, by the time that a cluster is up again.
-pub const KEPT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
+pub const SNAPSHOT_WINDOW_MIN: Duration = Duration::from_secs(3_600);
 
 /// Where and how often.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl SnapshotConfig {
 /// All values are equal, so that a configuration equals the one that is read back from its JSON form, which has every key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TableSizeOrigin {
-    pub(crate) is_written: bool,
+    pub(crate) is_explicit: bool,
 }
 
 impl PartialEq for TableSizeOrigin {

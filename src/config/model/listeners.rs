@@ -106,7 +106,7 @@ impl From<SocketAddr> for ListenerConfig {
 
 /// Whether two listeners cannot both have their address.
 #[must_use]
-pub fn clash(a: SocketAddr, b: SocketAddr) -> bool {
+pub fn addresses_conflict(a: SocketAddr, b: SocketAddr) -> bool {
     let same_ip = a.ip().to_canonical() == b.ip().to_canonical();
     let same_host = same_ip || a.ip().is_unspecified() || b.ip().is_unspecified();
     a.port() != 0 && a.port() == b.port() && same_host

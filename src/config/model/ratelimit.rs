@@ -73,7 +73,7 @@ impl DescriptorConfig {
         if let DescriptorLimit::Rule { rule, .. } = &self.limit {
             rules.push((**rule).clone());
         }
-        self.descriptors.iter().for_each(|below| below.add_rules(rules));
+        self.descriptors.iter().for_each(|child| child.add_rules(rules));
     }
 }
 

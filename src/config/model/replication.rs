@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use weir_rules::{Significance, SyncMode, WithoutShare};
+use weir_rules::{SendThresholds, SyncMode, NoSharePolicy};
 
 use crate::text::format::Redacted;
 
@@ -62,7 +62,7 @@ pub struct SyncConfig {
     /// When what is dirty but not due is pushed.
     pub tick: Duration,
     /// When a change is due, and when it is held back.
-    pub significance: Significance,
+    pub significance: SendThresholds,
     /// The divisor of significance is at least this.
     pub min_replicas: u32,
     /// Largest datagram in bytes, sealed.
@@ -95,7 +95,7 @@ pub struct BoundedConfig {
     /// Whether a node that founds a cluster of one waits for the next window, too.
     pub strict_start: bool,
     /// What a node without a share does.
-    pub when_without_share: WithoutShare,
+    pub when_without_share: NoSharePolicy,
     /// Allows windows above [`LONG_WINDOW`](crate::LONG_WINDOW).
     pub allow_long_windows: bool,
     /// Whether a node that comes back may take it that its former process has stopped.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 /// What a node knows of where it runs, read by the shell; defaults follow from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Surroundings {
+pub struct HostInfo {
     /// `POD_NAME` of the Kubernetes downward API: the node id unless one is given.
     pub pod_name: Option<String>,
     /// `POD_IP`: advertised when gossip listens on every address.

@@ -1,7 +1,7 @@
 //! The identity key and the digest of the settings that all nodes of a cluster must share.
 
 use sha2::{Digest as _, Sha256};
-use weir_rules::Who;
+use weir_rules::Selector;
 
 use crate::Config;
 use crate::sections::rules::json::digest_texts;
@@ -27,16 +27,16 @@ impl Config {
     /// the same in a cluster: its id, the identity key, the tolerated clock difference, how much of an address names a
     /// client, and each rule. Addresses, timeouts, routes and
     /// the order of rules do not count; nor does `sync.mode`, which changes at run time. The last eight are those of the
-    /// identity key, for `has_other_identities`.
+    /// identity key, for `identity_keys_differ`.
     #[must_use]
     pub fn digest(&self) -> String {
         let key = hex(&self.identity_key());
-        let who = |who: &Who| told(who, &key);
+        let who = |who: &Selector| selector_digest(who, &key);
         let rules = digest_texts(&self.limits.rules, who);
         let skew = self.bounded.skew.as_millis().to_string();
         let prefixes = self.limits.ip_prefixes;
         let prefixes = format!("{}/{}", prefixes.v4, prefixes.v6);
-        let named = |named: &[Who]| named.iter().map(who).collect::<Vec<_>>().join("\n");
+        let named = |named: &[Selector]| named.iter().map(who).collect::<Vec<_>>().join("\n");
         let (exempt, deny) = (named(&self.limits.exempt), named(&self.limits.deny));
         let mut parts = vec![
             "weir config v5",
@@ -53,9 +53,9 @@ impl Config {
 
 /// Whom a digest speaks of. Of a header's value, which may be a secret that somebody thought up, it has one byte of a hash:
 /// two values are told apart 255 times of 256, and whoever reads a digest cannot find out that a guess is right.
-fn told(who: &Who, identity_key: &str) -> String {
-    match who {
-        Who::Header(name, value) => {
+fn selector_digest(selector: &Selector, identity_key: &str) -> String {
+    match selector {
+        Selector::Header(name, value) => {
             let hash = hash(&["weir secret digest", identity_key, value]);
             format!("header:{name}={}", hex(&hash[..1]))
         }
@@ -65,11 +65,11 @@ fn told(who: &Who, identity_key: &str) -> String {
 
 /// Whether two nodes with these digests count one client as two, since their identity keys differ.
 #[must_use]
-pub fn has_other_identities(one: &str, other: &str) -> bool {
-    fn of_identity(digest: &str) -> Option<&str> {
+pub fn identity_keys_differ(one: &str, other: &str) -> bool {
+    fn identity_part(digest: &str) -> Option<&str> {
         digest.get(16..).filter(|digits| !digits.is_empty())
     }
-    matches!((of_identity(one), of_identity(other)), (Some(one), Some(other)) if one != other)
+    matches!((identity_part(one), identity_part(other)), (Some(one), Some(other)) if one != other)
 }
 
 /// Returns the SHA-256 of `parts`, each preceded by its length.

@@ -11,7 +11,7 @@ use super::cluster_digest::hash;
 use crate::Config;
 use crate::text::format::hex;
 
-type Hash = [u8; 32];
+type Sha256Hash = [u8; 32];
 
 /// One difference in four billion goes unnoticed. More bytes would only help to confirm guesses of secrets.
 const DIGEST_BYTES: usize = 4;
@@ -26,12 +26,12 @@ impl Config {
             return None;
         }
         let expiries = &self.extensions.key_expiries;
-        let consumers = set(self.consumers.iter().map(|one| consumer(one, expiries)));
+        let consumers = hash_unordered(self.consumers.iter().map(|one| hash_consumer(one, expiries)));
         // Thousands of routes can share one list.
         let mut lists = HashMap::new();
-        let users = set(self.routes.iter().filter_map(|route| {
+        let users = hash_unordered(self.routes.iter().filter_map(|route| {
             let users = route.terms.basic_auth.as_ref()?.users();
-            let list = lists.entry(users.as_ptr()).or_insert_with(|| htpasswd(users));
+            let list = lists.entry(users.as_ptr()).or_insert_with(|| hash_htpasswd(users));
             Some(hash(&[route.name.as_bytes(), &list[..]]))
         }));
         let digest = hash(&[
@@ -45,13 +45,13 @@ impl Config {
 }
 
 /// Returns a hash of `elements` that ignores their order.
-fn set<E: AsRef<[u8]> + Ord>(elements: impl IntoIterator<Item = E>) -> Hash {
+fn hash_unordered<E: AsRef<[u8]> + Ord>(elements: impl IntoIterator<Item = E>) -> Sha256Hash {
     let mut elements: Vec<_> = elements.into_iter().collect();
     elements.sort_unstable();
     hash(&elements)
 }
 
-fn consumer(consumer: &Consumer, expiries: &KeyExpiries) -> Hash {
+fn hash_consumer(consumer: &Consumer, expiries: &KeyExpiries) -> Sha256Hash {
     let Consumer {
         name,
         id,
@@ -64,13 +64,13 @@ fn consumer(consumer: &Consumer, expiries: &KeyExpiries) -> Hash {
         name.as_bytes(),
         id.as_deref().unwrap_or_default().as_bytes(),
         custom_id.as_deref().unwrap_or_default().as_bytes(),
-        &set(groups),
-        &set(credentials.iter().map(|one| credential(one, expiries))),
-        &set(issuers.iter().map(issuer)),
+        &hash_unordered(groups),
+        &hash_unordered(credentials.iter().map(|one| hash_credential(one, expiries))),
+        &hash_unordered(issuers.iter().map(hash_issuer)),
     ])
 }
 
-fn credential(credential: &Credential, expiries: &KeyExpiries) -> Hash {
+fn hash_credential(credential: &Credential, expiries: &KeyExpiries) -> Sha256Hash {
     let username = match &credential.kind {
         CredentialKind::Key => "",
         CredentialKind::Basic(username) => username,
@@ -84,21 +84,21 @@ fn credential(credential: &Credential, expiries: &KeyExpiries) -> Hash {
 }
 
 /// Fetched keys are left out, because each node refreshes them on its own schedule.
-fn issuer(issuer: &Issuer) -> Hash {
+fn hash_issuer(issuer: &Issuer) -> Sha256Hash {
     let url = issuer.published.as_ref().map(ToString::to_string);
     let claims = issuer.claims.iter();
     hash(&[
         issuer.name.as_bytes(),
-        &set(issuer.keys.iter().map(|key| *key.fingerprint())),
+        &hash_unordered(issuer.keys.iter().map(|key| *key.fingerprint())),
         url.unwrap_or_default().as_bytes(),
         issuer.algorithm.unwrap_or_default().as_bytes(),
-        &set(&issuer.audiences),
-        &set(claims.map(|claim| hash(&[claim.name().as_bytes(), &set(claim.values())]))),
+        &hash_unordered(&issuer.audiences),
+        &hash_unordered(claims.map(|claim| hash(&[claim.name().as_bytes(), &hash_unordered(claim.values())]))),
     ])
 }
 
-fn htpasswd(users: &[HtpasswdUser]) -> Hash {
-    set(users.iter().map(|user| hash(&[user.name(), user.hash()])))
+fn hash_htpasswd(users: &[HtpasswdUser]) -> Sha256Hash {
+    hash_unordered(users.iter().map(|user| hash(&[user.name(), user.hash()])))
 }
 
 #[cfg(test)]

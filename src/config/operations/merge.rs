@@ -7,8 +7,8 @@ use weir_auth::{Consumer, CredentialHash, KeyExpiries};
 use weir_rules::RuleScope;
 
 use crate::Config;
-use crate::diagnostics::error::{At, ConfigErrors, Origin, Report};
-use crate::model::listeners::{ListenerConfig, clash};
+use crate::diagnostics::error::{Location, ConfigErrors, Origin, ErrorCollector};
+use crate::model::listeners::{ListenerConfig, addresses_conflict};
 
 impl Config {
     /// This configuration, and beside it the listeners of `others` with all that they lead to. Requests of either's listeners
@@ -17,15 +17,15 @@ impl Config {
     ///
     /// # Errors
     /// Both mean something else by one name, or want the same address.
-    pub fn beside(mut self, mut others: Self) -> Result<Self, ConfigErrors> {
-        let report = Report::default();
-        self.report_clashes(&others, &report);
+    pub fn merge(mut self, mut others: Self) -> Result<Self, ConfigErrors> {
+        let report = ErrorCollector::default();
+        self.report_conflicts(&others, &report);
         if let Some(errors) = report.into_errors() {
             return Err(errors);
         }
         for config in [&mut self, &mut others] {
-            config.keep_routes_to_own_listeners();
-            config.keep_rules_to_own_routes();
+            config.pin_routes_to_listeners();
+            config.pin_rules_to_routes();
         }
         self.listen.append(&mut others.listen);
         self.upstreams.append(&mut others.upstreams);
@@ -40,9 +40,9 @@ impl Config {
 
     fn add_consumers(&mut self, consumers: &[Consumer], groups: Vec<String>, expiries: &KeyExpiries) {
         let names: HashSet<&str> = self.consumers.iter().map(|one| &*one.name).collect();
-        let proofs: HashSet<Proof<'_>> = self.consumers.iter().flat_map(proofs_of).collect();
+        let ids: HashSet<CredentialId<'_>> = self.consumers.iter().flat_map(credential_ids).collect();
         let is_new = |one: &&Consumer| {
-            !names.contains(&*one.name) && !proofs_of(one).any(|proof| proofs.contains(&proof))
+            !names.contains(&*one.name) && !credential_ids(one).any(|id| ids.contains(&id))
         };
         let new: Vec<_> = consumers.iter().filter(is_new).cloned().collect();
         // A consumer that is left out must not shorten the life of a key that it repeats.
@@ -62,20 +62,20 @@ impl Config {
         }
     }
 
-    fn report_clashes(&self, others: &Self, report: &Report) {
-        let place = |key: &str| At {
+    fn report_conflicts(&self, others: &Self, report: &ErrorCollector) {
+        let location = |key: &str| Location {
             origin: Origin::Nowhere,
             key: key.into(),
         };
         let names = |config: &Self| {
             [
-                names_of(
+                keyed_names(
                     "listen",
                     config.listen.iter().filter_map(|one| one.name.as_deref()),
                 ),
-                names_of("upstreams", config.upstreams.iter().map(|one| &*one.name)),
-                names_of("routes", config.routes.iter().map(|one| &*one.name)),
-                names_of("rules", config.limits.rules.iter().map(|one| &*one.name)),
+                keyed_names("upstreams", config.upstreams.iter().map(|one| &*one.name)),
+                keyed_names("routes", config.routes.iter().map(|one| &*one.name)),
+                keyed_names("rules", config.limits.rules.iter().map(|one| &*one.name)),
             ]
             .into_iter()
             .flatten()
@@ -84,18 +84,18 @@ impl Config {
         let own = names(self);
         for (key, name) in names(others).intersection(&own) {
             let problem = format!("the name `{name}` is already used by a Kubernetes resource");
-            report.wrong(&place(key), problem, "choose a different name");
+            report.error(&location(key), problem, "choose a different name");
         }
         for other in &others.listen {
-            if self.listen.iter().any(|one| clash(one.address, other.address)) {
+            if self.listen.iter().any(|one| addresses_conflict(one.address, other.address)) {
                 let problem = format!("{} is already used by a Gateway listener", other.address);
-                report.wrong(&place("listen"), problem, "choose a port below 10000");
+                report.error(&location("listen"), problem, "choose a port below 10000");
             }
         }
     }
 
     /// Has rules for everything be for all routes that there are.
-    fn keep_rules_to_own_routes(&mut self) {
+    fn pin_rules_to_routes(&mut self) {
         let routes: Vec<String> = self.routes.iter().map(|route| route.name.clone()).collect();
         for rule in &mut self.limits.rules {
             if rule.scope == RuleScope::Everything {
@@ -105,8 +105,8 @@ impl Config {
     }
 
     /// Names the listeners, and has routes of every listener be for these.
-    fn keep_routes_to_own_listeners(&mut self) {
-        let listeners: Vec<String> = self.listen.iter_mut().map(named).collect();
+    fn pin_routes_to_listeners(&mut self) {
+        let listeners: Vec<String> = self.listen.iter_mut().map(ensure_name).collect();
         let routes = Arc::make_mut(&mut self.routes);
         for route in routes.iter_mut().filter(|route| route.listeners.is_empty()) {
             route.listeners.clone_from(&listeners);
@@ -116,23 +116,23 @@ impl Config {
 
 /// By what a consumer is known.
 #[derive(PartialEq, Eq, Hash)]
-enum Proof<'c> {
+enum CredentialId<'c> {
     Credential(CredentialHash),
     Issuer(&'c str),
 }
 
-fn proofs_of(consumer: &Consumer) -> impl Iterator<Item = Proof<'_>> {
+fn credential_ids(consumer: &Consumer) -> impl Iterator<Item = CredentialId<'_>> {
     let credentials = consumer.credentials.iter();
-    let credentials = credentials.map(|credential| Proof::Credential(credential.hash));
-    credentials.chain(consumer.issuers.iter().map(|issuer| Proof::Issuer(&issuer.name)))
+    let credentials = credentials.map(|credential| CredentialId::Credential(credential.hash));
+    credentials.chain(consumer.issuers.iter().map(|issuer| CredentialId::Issuer(&issuer.name)))
 }
 
-fn names_of<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
+fn keyed_names<'c>(key: &'static str, names: impl Iterator<Item = &'c str>) -> Vec<(&'static str, String)> {
     names.map(|name| (key, name.to_owned())).collect()
 }
 
 /// The name of `listener`, which gets that of its address if it has none.
-fn named(listener: &mut ListenerConfig) -> String {
+fn ensure_name(listener: &mut ListenerConfig) -> String {
     let address = listener.address;
     listener.name.get_or_insert_with(|| address.to_string()).clone()
 }
@@ -162,7 +162,7 @@ mod tests {
         };
         let file = one("a", 8010, &[("alice", "1"), ("bob", "2")]);
         let others = one("b", 8020, &[("alice", "3"), ("carol", "2"), ("dave", "4")]);
-        let both = file.beside(others).unwrap();
+        let both = file.merge(others).unwrap();
         let scopes: Vec<_> = both.limits.rules.iter().map(|rule| rule.scope.clone()).collect();
         let of = |name: &str| RuleScope::Routes(vec![format!("r-{name}")]);
         assert_eq!(scopes, [of("a"), of("b")]);

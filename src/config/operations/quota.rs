@@ -8,14 +8,14 @@ use std::collections::HashMap;
 use http::HeaderName;
 use http::header::{COOKIE, HOST};
 use thiserror::Error;
-use weir_auth::{AuthConfig, Source};
-use weir_rules::{CountBy, KeyPart, Rule, RuleScope, counts_service, family_name};
+use weir_auth::{AuthConfig, CredentialSource};
+use weir_rules::{CountBy, KeyPart, Rule, RuleScope, has_service_key, family_name};
 
 use crate::Config;
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::model::routes::route::{Forward, RouteConfig};
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::headers::headers_of_rule;
+use crate::model::rules::headers::rule_headers;
 
 /// A type of credential, in the order in which Kong checks them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,18 +31,18 @@ pub enum CredentialType {
 impl CredentialType {
     /// Returns the type of the credentials in `source`.
     #[must_use]
-    pub fn of(source: &Source) -> Self {
+    pub fn from_source(source: &CredentialSource) -> Self {
         match source {
-            Source::Token(_) => Self::Token,
-            Source::Header(_) | Source::Query(_) | Source::Bearer => Self::Key,
-            Source::Basic => Self::Password,
+            CredentialSource::Token(_) => Self::Token,
+            CredentialSource::Header(_) | CredentialSource::Query(_) | CredentialSource::Bearer => Self::Key,
+            CredentialSource::Basic => Self::Password,
         }
     }
 
     /// Whether one of `sources` has this type.
     #[must_use]
-    pub fn is_in(self, sources: &[Source]) -> bool {
-        sources.iter().any(|source| Self::of(source) == self)
+    pub fn is_in(self, sources: &[CredentialSource]) -> bool {
+        sources.iter().any(|source| Self::from_source(source) == self)
     }
 }
 
@@ -56,7 +56,7 @@ pub struct QuotaRule {
     /// Whether the client-chosen key also selects the route. A route that rejects the caller then protects some of the counters.
     pub needs_all_routes: bool,
     /// Whether the client chooses a part of the key. A secret in a route's header or query conditions then protects the counters.
-    pub has_chosen_key: bool,
+    pub has_client_chosen_key: bool,
 }
 
 /// The reason why a quota route never lists a rule.
@@ -75,14 +75,14 @@ struct Destination<'c> {
     indexes: (usize, usize),
     route: &'c RouteConfig,
     /// The headers that it sets from claims or from the response of its authentication service.
-    authenticated: Vec<&'c HeaderName>,
+    verified_headers: Vec<&'c HeaderName>,
 }
 
 impl Config {
     /// Returns each rule that counts by a property of the caller, and how the route `quota` lists it.
     #[must_use]
     pub fn quota_rules(&self, quota: &RouteConfig) -> Vec<(&Rule, Result<QuotaRule, QuotaOmission>)> {
-        let all = self.counting_destinations();
+        let all = self.limited_destinations();
         let (mut by_route, mut by_upstream) = (HashMap::<_, Vec<_>>::new(), HashMap::<_, Vec<_>>::new());
         let group = |name| self.counter_names.upstream_group(name);
         for destination in &all {
@@ -99,7 +99,7 @@ impl Config {
             .rules
             .chunk_by(|one, next| family_name(one) == family_name(next))
         {
-            let Some(rule) = family.last().filter(|rule| counts_caller(rule)) else {
+            let Some(rule) = family.last().filter(|rule| is_keyed_by_caller(rule)) else {
                 continue;
             };
             let scope: Vec<&Destination<'_>> = match &rule.scope {
@@ -117,7 +117,7 @@ impl Config {
         rules
     }
 
-    fn counting_destinations(&self) -> Vec<Destination<'_>> {
+    fn limited_destinations(&self) -> Vec<Destination<'_>> {
         let mut all = Vec::new();
         for (index, route) in self.routes.iter().enumerate() {
             if self.extensions.is_quota_route(route) || route.terms.tls_passthrough {
@@ -134,7 +134,7 @@ impl Config {
                 all.push(Destination {
                     indexes: (index, upstream),
                     route,
-                    authenticated: copied
+                    verified_headers: copied
                         .chain(forward.into_iter().flat_map(Forward::claim_headers))
                         .collect(),
                 });
@@ -145,14 +145,14 @@ impl Config {
 }
 
 /// Whether the key of `rule` is the same for all requests of a caller.
-fn counts_caller(rule: &Rule) -> bool {
+fn is_keyed_by_caller(rule: &Rule) -> bool {
     let is_of_request = |part: &CountBy| {
         matches!(
             part,
             CountBy::Path | CountBy::Method | CountBy::Route | CountBy::Upstream | CountBy::Descriptor
         )
     };
-    !counts_service(rule)
+    !has_service_key(rule)
         && !rule.count_by.key_parts().contains(&KeyPart::Model)
         && !rule.count_by.parts().iter().any(is_of_request)
 }
@@ -164,16 +164,16 @@ fn quota_rule(
     quota: &RouteConfig,
 ) -> Result<QuotaRule, QuotaOmission> {
     let parts = rule.count_by.parts();
-    let (mut needs_all_routes, mut has_chosen_key) = (false, false);
+    let (mut needs_all_routes, mut has_client_chosen_key) = (false, false);
     for part in parts {
         let authenticates =
-            |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.authenticated.contains(&name));
+            |to: &&Destination<'_>| matches!(part, CountBy::Header(name) if to.verified_headers.contains(&name));
         if scope.iter().any(authenticates) {
             // Other routes would take the client's word for it.
             scope.retain(authenticates);
         } else {
-            has_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
-            needs_all_routes |= scope.iter().any(|to| is_selected_by(to.route, part));
+            has_client_chosen_key |= matches!(part, CountBy::Header(_) | CountBy::Cookie(_) | CountBy::Query(_));
+            needs_all_routes |= scope.iter().any(|to| matches_on(to.route, part));
         }
     }
     needs_all_routes &= !parts
@@ -181,7 +181,7 @@ fn quota_rule(
         .any(|part| matches!(part, CountBy::Ip | CountBy::Consumer | CountBy::Credential));
     let mut omission = None;
     scope.retain(|to| {
-        let reason = omission_of(to.route, quota);
+        let reason = omission_reason(to.route, quota);
         omission = omission.or(reason);
         reason.is_none()
     });
@@ -190,20 +190,20 @@ fn quota_rule(
     }
     // The routes that know the most about the caller select its tier.
     scope.sort_by_cached_key(|to| {
-        let read = family.iter().flat_map(|rule| headers_of_rule(rule));
-        let unknown = read.filter(|(_, name)| !to.authenticated.contains(name));
+        let read = family.iter().flat_map(|rule| rule_headers(rule));
+        let unknown = read.filter(|(_, name)| !to.verified_headers.contains(name));
         (unknown.count(), to.route.auth.is_none())
     });
     Ok(QuotaRule {
         name: rule.name.clone(),
         routes: scope.iter().map(|to| to.indexes).collect(),
         needs_all_routes,
-        has_chosen_key,
+        has_client_chosen_key,
     })
 }
 
 /// Whether a condition of `route` reads the value that `part` counts by.
-fn is_selected_by(route: &RouteConfig, part: &CountBy) -> bool {
+fn matches_on(route: &RouteConfig, part: &CountBy) -> bool {
     let mut headers = route.matches.iter().flat_map(|one| &one.headers);
     let mut query = route.matches.iter().flat_map(|one| &one.query);
     match part {
@@ -216,8 +216,8 @@ fn is_selected_by(route: &RouteConfig, part: &CountBy) -> bool {
 }
 
 /// Returns why no request for `quota` proves that its client can use `route`.
-fn omission_of(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission> {
-    fn is_proven<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
+fn omission_reason(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission> {
+    fn is_satisfied<T>(needed: Option<&T>, checked: Option<&T>, proves: impl Fn(&T, &T) -> bool) -> bool {
         needed.is_none_or(|needed| checked.is_some_and(|checked| proves(checked, needed)))
     }
     let shares_listener = route.listeners.is_empty()
@@ -227,22 +227,22 @@ fn omission_of(route: &RouteConfig, quota: &RouteConfig) -> Option<QuotaOmission
         return Some(QuotaOmission::Listeners);
     }
     let (needed, checked) = (&route.terms, &quota.terms);
-    let is_authenticated = is_proven(route.auth.as_ref(), quota.auth.as_ref(), checks_credentials_of)
-        && is_proven(
+    let is_authenticated = is_satisfied(route.auth.as_ref(), quota.auth.as_ref(), covers_auth)
+        && is_satisfied(
             needed.basic_auth.as_ref(),
             checked.basic_auth.as_ref(),
             PartialEq::eq,
         )
-        && is_proven(
+        && is_satisfied(
             needed.external_auth.as_ref(),
             checked.external_auth.as_ref(),
-            asks_service_of,
+            covers_external_auth,
         );
     (!is_authenticated).then_some(QuotaOmission::Authentication)
 }
 
-fn checks_credentials_of(checked: &AuthConfig, needed: &AuthConfig) -> bool {
-    let mut types: Vec<_> = needed.from.iter().map(CredentialType::of).collect();
+fn covers_auth(checked: &AuthConfig, needed: &AuthConfig) -> bool {
+    let mut types: Vec<_> = needed.from.iter().map(CredentialType::from_source).collect();
     types.dedup();
     let is_checked = |needed: &CredentialType| needed.is_in(&checked.from);
     if needed.each_kind && types.len() > 1 {
@@ -252,7 +252,7 @@ fn checks_credentials_of(checked: &AuthConfig, needed: &AuthConfig) -> bool {
     }
 }
 
-fn asks_service_of(checked: &ExternalAuth, needed: &ExternalAuth) -> bool {
+fn covers_external_auth(checked: &ExternalAuth, needed: &ExternalAuth) -> bool {
     (&checked.upstream, &checked.path, &checked.method) == (&needed.upstream, &needed.path, &needed.method)
         && needed
             .copy_headers

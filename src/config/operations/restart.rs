@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use crate::Config;
-use crate::schema::setting::{Held, Settings};
-use crate::schema::values::Values;
+use crate::schema::setting::{ReloadPolicy, Settings};
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
 /// A key that needs a restart, such as `cluster.seeds`, and its value in a configuration.
@@ -14,7 +14,7 @@ impl Config {
     /// The keys in which `next` differs, and which hold until the node is restarted; each once, such as
     /// `cluster.seeds`. Empty when a running node can go over to it.
     #[must_use]
-    pub fn needing_restart(&self, next: &Self) -> Vec<String> {
+    pub fn restart_changes(&self, next: &Self) -> Vec<String> {
         let changed = restart_keys()
             .into_iter()
             .filter(|(_, value)| value(self) != value(next));
@@ -25,19 +25,19 @@ impl Config {
 /// Returns all keys that need a restart, sorted by name.
 fn restart_keys() -> Vec<RestartKey> {
     let mut keys = Vec::new();
-    add_held(&ROOT, ("", false), &mut keys);
+    add_restart_keys(&ROOT, ("", false), &mut keys);
     keys.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
     keys
 }
 
 /// Adds those of `section`, whose keys begin with `path`, and which may be held as a whole.
-fn add_held(section: &Settings, (path, is_held): (&str, bool), keys: &mut Vec<RestartKey>) {
+fn add_restart_keys(section: &Settings, (path, needs_restart): (&str, bool), keys: &mut Vec<RestartKey>) {
     for key in section.all_keys() {
         let name = format!("{path}{}", key.name);
-        let is_held = is_held || matches!(key.held, Held::All);
+        let needs_restart = needs_restart || matches!(key.reload, ReloadPolicy::Restart);
         match (key.value, key.values) {
-            (None, Values::Keys(below)) => add_held(below, (&format!("{name}."), is_held), keys),
-            (Some(value), _) if is_held => keys.push((name, value)),
+            (None, ValueType::Object(below)) => add_restart_keys(below, (&format!("{name}."), needs_restart), keys),
+            (Some(value), _) if needs_restart => keys.push((name, value)),
             _ => {}
         }
     }
@@ -78,10 +78,10 @@ mod tests {
              reload: {interval: 2s}\nlog: {filter: debug}\n\
              ratelimit: {domains: [{domain: d, descriptors: [{key: k, windows: [5/minute]}]}]}\n",
         );
-        assert_eq!(read("").needing_restart(&next), Vec::<String>::new());
+        assert_eq!(read("").restart_changes(&next), Vec::<String>::new());
         let mut moved = next.clone();
         moved.listen[0].address.set_port(9);
-        assert_eq!(next.needing_restart(&moved), Vec::<String>::new());
+        assert_eq!(next.restart_changes(&moved), Vec::<String>::new());
     }
 
     #[test]
@@ -110,7 +110,7 @@ mod tests {
             "ratelimit.token",
             "sync.tick",
         ];
-        assert_eq!(former.needing_restart(&next), expected);
-        assert_eq!(next.needing_restart(&former), expected);
+        assert_eq!(former.restart_changes(&next), expected);
+        assert_eq!(next.restart_changes(&former), expected);
     }
 }

@@ -4,19 +4,19 @@ use serde_json::json;
 use weir_rules::{Rule, SyncMode, Windows, family_name};
 
 use crate::Config;
-use crate::diagnostics::error::{Origin, Report};
+use crate::diagnostics::error::{Origin, ErrorCollector};
 use crate::diagnostics::key_path::KeyPath;
 use crate::document::Item;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
-use crate::sections::names::Names;
+use crate::sections::names::NameRegistry;
 use crate::sections::rules::{limit_kinds, rule};
 
 impl Config {
     /// Why this configuration cannot hold, while the cluster is in `mode`, with the windows that were set `live`, by the
     /// names of their rules. `None` where nothing stands against it.
     #[must_use]
-    pub fn objection_to_live(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
+    pub fn override_conflict(&self, live: &[(String, Windows)], mode: SyncMode) -> Option<String> {
         live.iter().find_map(|(name, windows)| {
             let texts: Vec<_> = windows.iter().map(ToString::to_string).collect();
             let problem = self.check_change(self.rule(name)?, &texts, live, mode).err()?;
@@ -32,7 +32,7 @@ impl Config {
     ///
     /// # Errors
     /// The same.
-    pub fn check_windows_of(
+    pub fn check_rule_windows(
         &self,
         rule: &Rule,
         windows: &[String],
@@ -80,11 +80,11 @@ impl Config {
         changed["windows"] = windows.into();
         // The names that the rule refers to were checked before, and there may be a hundred thousand of them.
         let layer = Item::of_json(&Origin::Nowhere, &json).into_layer();
-        let report = Report::default();
+        let report = ErrorCollector::default();
         let section = Section::open(&layer.root, KeyPath::default(), &report);
         // A switch to local mode is allowed under rules that a file in that mode cannot have. It restricts no limit.
         let mode = mode.max(SyncMode::Gossip);
-        rule::read(section, &mut Names::default(), (mode, &self.bounded), &report);
+        rule::read(section, &mut NameRegistry::default(), (mode, &self.bounded), &report);
         if let Some(errors) = report.into_errors() {
             let described = errors.as_slice().iter().map(|error| {
                 let remedy = if error.remedy.is_empty() { "" } else { "; " };
@@ -113,7 +113,7 @@ mod tests {
     fn check(mode: SyncMode, windows: &[&str]) -> Result<Windows, String> {
         let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
         let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
-        config.check_windows_of(&config.limits.rules[0], &windows, mode)
+        config.check_rule_windows(&config.limits.rules[0], &windows, mode)
     }
 
     #[test]
@@ -146,7 +146,7 @@ mod tests {
         config.consumers = vec![alice; 60_000].into();
         let check = |windows: &[&str]| {
             let windows: Vec<_> = windows.iter().map(|text| (*text).to_owned()).collect();
-            config.check_windows_of(&config.limits.rules[0], &windows, SyncMode::Gossip)
+            config.check_rule_windows(&config.limits.rules[0], &windows, SyncMode::Gossip)
         };
         check(&["9/minute"]).unwrap();
         let error = check(&["9/minute", "5/hour"]).unwrap_err();
@@ -157,7 +157,7 @@ mod tests {
     fn what_was_set_live_stands_against_what_it_does_not_go_with() {
         let live = |text: &str| [("r".to_owned(), Windows::from_iter([text.parse().unwrap()]))];
         let config = Config::from_yaml("test", FILE).unwrap_or_else(|errors| panic!("{errors}"));
-        let objection = |text, mode| config.objection_to_live(&live(text), mode);
+        let objection = |text, mode| config.override_conflict(&live(text), mode);
         assert_eq!(objection("3/day", SyncMode::Gossip), None);
         let hits = objection("2/day", SyncMode::Gossip).unwrap();
         assert!(
@@ -167,7 +167,7 @@ mod tests {
         let long = objection("3/day", SyncMode::Bounded).unwrap();
         assert!(long.contains("bounded mode"), "{long}");
         let other = [("gone".to_owned(), live("2/day")[0].1.clone())];
-        assert_eq!(config.objection_to_live(&other, SyncMode::Gossip), None);
+        assert_eq!(config.override_conflict(&other, SyncMode::Gossip), None);
     }
 
     #[test]

@@ -19,8 +19,8 @@ impl Config {
     #[must_use]
     pub fn table_size(&self, budget_bytes: u64) -> u32 {
         // A program can have set the field.
-        if !self.table_size_origin.is_written && self.limits.max_keys == MAX_KEYS.default() {
-            self.limits.max_keys.min(recommended(budget_bytes))
+        if !self.table_size_origin.is_explicit && self.limits.max_keys == MAX_KEYS.default() {
+            self.limits.max_keys.min(recommended_size(budget_bytes))
         } else {
             self.limits.max_keys
         }
@@ -31,11 +31,11 @@ impl Config {
     #[must_use]
     pub fn smaller_table_size(&self, budget_bytes: u64) -> Option<u32> {
         let table_bytes = u64::from(self.table_size(budget_bytes)) * COUNTER_BYTES_MIN;
-        (table_bytes > budget_bytes / 100 * PRESSURE_PERCENT).then(|| recommended(budget_bytes))
+        (table_bytes > budget_bytes / 100 * PRESSURE_PERCENT).then(|| recommended_size(budget_bytes))
     }
 }
 
-fn recommended(budget_bytes: u64) -> u32 {
+fn recommended_size(budget_bytes: u64) -> u32 {
     let counters = u32::try_from(budget_bytes / BUDGET_BYTES_PER_COUNTER);
     counters.unwrap_or(u32::MAX).max(KEYS_MIN)
 }

@@ -5,17 +5,17 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::schema::forms::{Form, Hides};
-use crate::schema::setting::{Absent, Key, Settings};
-use crate::schema::values::{Values, share};
+use crate::schema::forms::{TextFormat, Redaction};
+use crate::schema::setting::{IfAbsent, Key, Settings};
+use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
 
 /// Numbers with units, as `humantime` reads them.
-const DURATION: &str = "^([0-9]+ *(nsec|ns|usec|us|µs|msec|ms|seconds?|secs?|s|minutes?|mins?|m|hours?|hrs?|hr|h|days?|d|\
+const DURATION_PATTERN: &str = "^([0-9]+ *(nsec|ns|usec|us|µs|msec|ms|seconds?|secs?|s|minutes?|mins?|m|hours?|hrs?|hr|h|days?|d|\
                         weeks?|wks?|wk|w|months?|M|years?|yrs?|yr|y) *)+$";
 
 /// A number of bytes with an optional unit.
-const SIZE: &str = r"^[0-9][0-9_]*(\.[0-9]+)? *([Bb]|[KkMmGgTt]([Bb]|[Ii][Bb]?))?$";
+const SIZE_PATTERN: &str = r"^[0-9][0-9_]*(\.[0-9]+)? *([Bb]|[KkMmGgTt]([Bb]|[Ii][Bb]?))?$";
 
 /// A value with a reference to a variable or a file.
 const SECRET_REFERENCE: &str = r"\$\{[^}]+\}";
@@ -24,28 +24,28 @@ const SECRET_REFERENCE: &str = r"\$\{[^}]+\}";
 #[must_use]
 pub fn json_schema() -> Value {
     let mut definitions = Map::new();
-    define(&ROOT, &mut definitions);
+    add_definition(&ROOT, &mut definitions);
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Weir configuration",
-        "$ref": reference(&ROOT),
+        "$ref": ref_path(&ROOT),
         "$defs": definitions,
     })
 }
 
-fn reference(section: &Settings) -> String {
+fn ref_path(section: &Settings) -> String {
     format!("#/$defs/{}", section.name)
 }
 
 /// Adds `section` and all below it, each once: descriptors contain descriptors.
-fn define(section: &'static Settings, definitions: &mut Map<String, Value>) {
+fn add_definition(section: &'static Settings, definitions: &mut Map<String, Value>) {
     if definitions.contains_key(section.name) {
         return;
     }
     definitions.insert(section.name.to_owned(), Value::Null);
     let keys = || section.all_keys().filter(|key| key.in_file);
     let properties: Map<_, _> = keys().map(|key| (key.name.to_owned(), property(key))).collect();
-    let required = keys().filter(|key| matches!(key.absent, Absent::Wrong));
+    let required = keys().filter(|key| matches!(key.absent, IfAbsent::Error));
     let required: Vec<_> = required.map(|key| key.name).collect();
     let mut schema = json!({
         // A section whose keys are all commented out is empty.
@@ -58,34 +58,34 @@ fn define(section: &'static Settings, definitions: &mut Map<String, Value>) {
     }
     definitions.insert(section.name.to_owned(), schema);
     for (_, below) in keys().flat_map(|key| key.values.sections()) {
-        define(below, definitions);
+        add_definition(below, definitions);
     }
 }
 
 fn property(key: &Key) -> Value {
     let mut schema = key.values.schema();
-    let mut description = without_links(key.meaning);
-    if let Values::Duration(..) | Values::Either(_) = key.values {
-        description = format!("{description} Values: {}.", without_links(&key.values.in_words()));
+    let mut description = without_links(key.doc);
+    if let ValueType::Duration(..) | ValueType::AnyOf(_) = key.values {
+        description = format!("{description} Values: {}.", without_links(&key.values.describe()));
     }
     match key.absent {
-        Absent::Wrong | Absent::Means("none") => {}
-        Absent::Is(value) => schema["default"] = json_of(value),
-        Absent::Means(words) => description = format!("{description} Default: {}.", without_links(words)),
+        IfAbsent::Error | IfAbsent::Described("none") => {}
+        IfAbsent::Default(value) => schema["default"] = yaml_value(value),
+        IfAbsent::Described(words) => description = format!("{description} Default: {}.", without_links(words)),
     }
     schema["description"] = description.into();
     schema
 }
 
-impl Values {
+impl ValueType {
     fn schema(&self) -> Value {
         match self {
             Self::Text(form) => form.schema(),
-            Self::Words(words) => {
+            Self::Enum(words) => {
                 // YAML takes 1.2 for a number, unless it stands in quotes.
                 let unquoted = words
                     .iter()
-                    .map(|word| json_of(word))
+                    .map(|word| yaml_value(word))
                     .filter(|word| !word.is_string());
                 // And YAML 1.1 takes on and off for booleans.
                 let switches = [("on", true), ("off", false)].into_iter();
@@ -106,23 +106,23 @@ impl Values {
                 "type": ["integer", "string"],
                 "minimum": low,
                 "maximum": high,
-                "pattern": SIZE,
+                "pattern": SIZE_PATTERN,
             }),
-            Self::Share(low, high) => {
-                json!({ "type": "number", "minimum": share(*low), "maximum": share(*high) })
+            Self::Fraction(low, high) => {
+                json!({ "type": "number", "minimum": fraction(*low), "maximum": fraction(*high) })
             }
-            Self::Duration(..) => json!({ "type": "string", "pattern": DURATION }),
-            Self::Either(_) => json!({ "anyOf": self.alternatives() }),
+            Self::Duration(..) => json!({ "type": "string", "pattern": DURATION_PATTERN }),
+            Self::AnyOf(_) => json!({ "anyOf": self.alternatives() }),
             Self::List(item) => {
                 let mut alternatives = item.alternatives();
                 alternatives.push(json!({ "type": ["array", "null"], "items": item.schema() }));
                 json!({ "anyOf": alternatives })
             }
-            Self::Keys(section) => json!({ "$ref": reference(section) }),
-            Self::ListOfKeys(section) => {
-                json!({ "type": ["array", "null"], "items": { "$ref": reference(section) } })
+            Self::Object(section) => json!({ "$ref": ref_path(section) }),
+            Self::ObjectList(section) => {
+                json!({ "type": ["array", "null"], "items": { "$ref": ref_path(section) } })
             }
-            Self::ByName(item) => {
+            Self::MapOf(item) => {
                 json!({ "type": ["object", "null"], "additionalProperties": item.schema() })
             }
             Self::Anything => json!({}),
@@ -131,24 +131,24 @@ impl Values {
 
     fn alternatives(&self) -> Vec<Value> {
         match self {
-            Self::Either(several) => several.iter().map(Self::schema).collect(),
+            Self::AnyOf(several) => several.iter().map(Self::schema).collect(),
             one => vec![one.schema()],
         }
     }
 }
 
-impl Form {
+impl TextFormat {
     fn schema(&self) -> Value {
-        let is_number = |text: &&str| json_of(text).is_number();
-        let mut schema = if self.fits.iter().any(is_number) {
+        let is_number = |text: &&str| yaml_value(text).is_number();
+        let mut schema = if self.examples.iter().any(is_number) {
             json!({ "type": ["string", "number", "boolean"] })
         } else {
             json!({ "type": "string" })
         };
         if !self.pattern.is_empty() {
-            schema["pattern"] = match self.hides {
-                Hides::Nothing => self.pattern.into(),
-                Hides::All | Hides::Behind(_) => format!("{}|{SECRET_REFERENCE}", self.pattern).into(),
+            schema["pattern"] = match self.redaction {
+                Redaction::Never => self.pattern.into(),
+                Redaction::All | Redaction::AfterPrefix(_) => format!("{}|{SECRET_REFERENCE}", self.pattern).into(),
             };
         }
         schema
@@ -156,9 +156,9 @@ impl Form {
 }
 
 /// A value as YAML reads it: a number, a boolean, a list of such, or a text.
-pub(super) fn json_of(text: &str) -> Value {
+pub(super) fn yaml_value(text: &str) -> Value {
     if let Some(items) = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        return items.split(", ").map(json_of).collect();
+        return items.split(", ").map(yaml_value).collect();
     }
     serde_json::from_str(text).unwrap_or_else(|_| text.into())
 }

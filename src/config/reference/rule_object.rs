@@ -7,16 +7,16 @@ use super::json_schema::without_links;
 use crate::diagnostics::error::Origin;
 use crate::document::Item;
 use crate::schema::setting::{Key, Settings};
-use crate::schema::values::Values;
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
 /// Keys that an object has no use for.
-const SAID_ELSEWHERE: [&str; 2] = ["route", "upstream"];
+const SCOPE_KEYS: [&str; 2] = ["route", "upstream"];
 
 /// The schema of a rule in an object: OpenAPI as Kubernetes wants it, where a value has one type, or any.
 #[must_use]
 pub fn rule_object_schema() -> Value {
-    let mut schema = section(rule(), &SAID_ELSEWHERE);
+    let mut schema = section_schema(rule_settings(), &SCOPE_KEYS);
     schema["anyOf"] = ["windows", "rate", "concurrent"]
         .map(|key| json!({"required": [key]}))
         .into();
@@ -25,11 +25,11 @@ pub fn rule_object_schema() -> Value {
 
 /// The rule that an object says, with the keys of the configuration. What is no key stays as it is, for the readers to tell.
 #[must_use]
-pub fn rule_of_object(origin: &Origin, object: &Value) -> Item {
-    renamed(rule(), origin, object)
+pub fn rule_from_object(origin: &Origin, object: &Value) -> Item {
+    rename_keys(rule_settings(), origin, object)
 }
 
-fn rule() -> &'static Settings {
+fn rule_settings() -> &'static Settings {
     let rules = ROOT.all_keys().find(|key| key.name == "rules");
     let sections = rules.expect("the configuration has rules").values.sections();
     sections.first().expect("rules are sections").1
@@ -46,7 +46,7 @@ fn camel_case(name: &str) -> String {
     text
 }
 
-fn renamed(section: &Settings, origin: &Origin, value: &Value) -> Item {
+fn rename_keys(section: &Settings, origin: &Origin, value: &Value) -> Item {
     let Value::Object(entries) = value else {
         return Item::of_json(origin, value);
     };
@@ -60,12 +60,12 @@ fn renamed(section: &Settings, origin: &Origin, value: &Value) -> Item {
         // Keys that users choose are not renamed.
         let below = match (values, values.sections().first()) {
             (_, None) => Item::of_json(origin, value),
-            (Values::ByName(_), Some((_, below))) => renamed_by_name(below, origin, value),
+            (ValueType::MapOf(_), Some((_, below))) => rename_in_map(below, origin, value),
             (_, Some((_, below))) => match value {
                 Value::Array(elements) => {
-                    Item::list(origin, elements.iter().map(|one| renamed(below, origin, one)))
+                    Item::list(origin, elements.iter().map(|one| rename_keys(below, origin, one)))
                 }
-                _ => renamed(below, origin, value),
+                _ => rename_keys(below, origin, value),
             },
         };
         item.put(*name, below);
@@ -73,18 +73,18 @@ fn renamed(section: &Settings, origin: &Origin, value: &Value) -> Item {
     item
 }
 
-fn renamed_by_name(section: &Settings, origin: &Origin, value: &Value) -> Item {
+fn rename_in_map(section: &Settings, origin: &Origin, value: &Value) -> Item {
     let Value::Object(entries) = value else {
         return Item::of_json(origin, value);
     };
     let mut item = Item::section(origin);
     for (name, value) in entries {
-        item.put(name, renamed(section, origin, value));
+        item.put(name, rename_keys(section, origin, value));
     }
     item
 }
 
-fn section(settings: &Settings, without: &[&str]) -> Value {
+fn section_schema(settings: &Settings, without: &[&str]) -> Value {
     let keys = settings.all_keys().filter(|key| !without.contains(&key.name));
     let properties = keys.map(|key| (camel_case(key.name), property(key)));
     json!({"type": "object", "properties": properties.collect::<Map<_, _>>()})
@@ -92,33 +92,33 @@ fn section(settings: &Settings, without: &[&str]) -> Value {
 
 fn property(key: &Key) -> Value {
     let mut schema = schema(&key.values);
-    let mut description = without_links(key.meaning);
+    let mut description = without_links(key.doc);
     if schema.get("type").is_none() {
-        description = format!("{description} Values: {}.", without_links(&key.values.in_words()));
+        description = format!("{description} Values: {}.", without_links(&key.values.describe()));
     }
     schema["description"] = description.into();
     schema
 }
 
-fn schema(values: &Values) -> Value {
+fn schema(values: &ValueType) -> Value {
     match values {
-        Values::Text(_) | Values::Duration(..) => json!({"type": "string"}),
-        Values::Words(words) => json!({"type": "string", "enum": words}),
-        Values::Boolean => json!({"type": "boolean"}),
-        Values::Integer(low, high) => json!({"type": "integer", "minimum": low, "maximum": high}),
-        Values::Share(..) => json!({"type": "number"}),
-        Values::Either(several) if several.iter().all(is_text) => json!({"type": "string"}),
-        Values::Keys(below) => section(below, &[]),
-        Values::ListOfKeys(below) => json!({"type": "array", "items": section(below, &[])}),
-        Values::ByName(item) => json!({"type": "object", "additionalProperties": schema(item)}),
-        Values::Either(_) | Values::List(_) | Values::Bytes(..) | Values::Anything => {
+        ValueType::Text(_) | ValueType::Duration(..) => json!({"type": "string"}),
+        ValueType::Enum(words) => json!({"type": "string", "enum": words}),
+        ValueType::Boolean => json!({"type": "boolean"}),
+        ValueType::Integer(low, high) => json!({"type": "integer", "minimum": low, "maximum": high}),
+        ValueType::Fraction(..) => json!({"type": "number"}),
+        ValueType::AnyOf(several) if several.iter().all(is_text) => json!({"type": "string"}),
+        ValueType::Object(below) => section_schema(below, &[]),
+        ValueType::ObjectList(below) => json!({"type": "array", "items": section_schema(below, &[])}),
+        ValueType::MapOf(item) => json!({"type": "object", "additionalProperties": schema(item)}),
+        ValueType::AnyOf(_) | ValueType::List(_) | ValueType::Bytes(..) | ValueType::Anything => {
             json!({"x-kubernetes-preserve-unknown-fields": true})
         }
     }
 }
 
-fn is_text(values: &Values) -> bool {
-    matches!(values, Values::Text(_) | Values::Words(_))
+fn is_text(values: &ValueType) -> bool {
+    matches!(values, ValueType::Text(_) | ValueType::Enum(_))
 }
 
 #[cfg(test)]
@@ -133,7 +133,7 @@ mod tests {
             "denied": {"contentType": "text/plain", "headers": {"X-One_Two": "a"}},
             "overrides": [{"name": "paid", "for": ["group:paid"], "windows": "5/minute"}],
         });
-        let rule = rule_of_object(&Origin::Nowhere, &object).to_yaml();
+        let rule_settings = rule_from_object(&Origin::Nowhere, &object).to_yaml();
         for line in [
             "ipv6_prefix: 56",
             "one_of: plans",
@@ -145,7 +145,7 @@ mod tests {
             "X-One_Two: a",
             "for: [group:paid]",
         ] {
-            assert!(rule.contains(line), "{line}\n{rule}");
+            assert!(rule_settings.contains(line), "{line}\n{rule_settings}");
         }
     }
 

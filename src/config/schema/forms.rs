@@ -3,27 +3,27 @@
 use weir_auth::pem;
 
 /// How a text is written.
-pub(crate) struct Form {
+pub(crate) struct TextFormat {
     /// For people, in Markdown; empty where the meaning of the key says it.
-    pub(crate) says: &'static str,
+    pub(crate) doc: &'static str,
     /// A regular expression that every such text matches; empty: none. What matches may still be wrong.
     pub(crate) pattern: &'static str,
     /// Texts that are right. If one is a number, it needs no quotes.
-    pub(crate) fits: &'static [&'static str],
+    pub(crate) examples: &'static [&'static str],
     /// Texts that the pattern refuses, and the readers too.
-    pub(crate) misfits: &'static [&'static str],
-    pub(crate) hides: Hides,
+    pub(crate) invalid: &'static [&'static str],
+    pub(crate) redaction: Redaction,
 }
 
 /// What of a text is shown to nobody, wherever the configuration in force is: `/v1/config`, `weir check`, a log.
 #[derive(Clone, Copy)]
-pub(crate) enum Hides {
+pub(crate) enum Redaction {
     /// Nothing: it names something, or says how it behaves.
-    Nothing,
+    Never,
     /// All of it: credentials are written there.
     All,
     /// What follows the beginning that this gives.
-    Behind(fn(&str) -> &str),
+    AfterPrefix(fn(&str) -> &str),
 }
 
 /// Stands where a secret is.
@@ -32,216 +32,216 @@ pub(crate) const REDACTED: &str = "(redacted)";
 const FILE_EXAMPLE: &str = "/etc/weir/file.pem";
 
 /// Starts a form without examples, whose values are not redacted.
-const fn form(says: &'static str, pattern: &'static str) -> Form {
-    Form {
-        says,
+const fn format(doc: &'static str, pattern: &'static str) -> TextFormat {
+    TextFormat {
+        doc,
         pattern,
-        fits: &[],
-        misfits: &[],
-        hides: Hides::Nothing,
+        examples: &[],
+        invalid: &[],
+        redaction: Redaction::Never,
     }
 }
 
-impl Form {
-    const fn fits(self, fits: &'static [&'static str]) -> Self {
-        Self { fits, ..self }
+impl TextFormat {
+    const fn examples(self, examples: &'static [&'static str]) -> Self {
+        Self { examples, ..self }
     }
 
-    const fn misfits(self, misfits: &'static [&'static str]) -> Self {
-        Self { misfits, ..self }
+    const fn invalid(self, invalid: &'static [&'static str]) -> Self {
+        Self { invalid, ..self }
     }
 
-    const fn hides(self, hides: Hides) -> Self {
-        Self { hides, ..self }
+    const fn redaction(self, redaction: Redaction) -> Self {
+        Self { redaction, ..self }
     }
 
     /// `text` without what it hides.
-    pub(crate) fn shown(&self, text: &str) -> String {
-        match self.hides {
-            Hides::Nothing => text.to_owned(),
-            Hides::All => REDACTED.to_owned(),
-            Hides::Behind(beginning) => match beginning(text) {
+    pub(crate) fn redact(&self, text: &str) -> String {
+        match self.redaction {
+            Redaction::Never => text.to_owned(),
+            Redaction::All => REDACTED.to_owned(),
+            Redaction::AfterPrefix(prefix) => match prefix(text) {
                 all if all.len() == text.len() => text.to_owned(),
-                beginning => format!("{beginning}{REDACTED}"),
+                prefix => format!("{prefix}{REDACTED}"),
             },
         }
     }
 }
 
 /// Of `header:NAME=VALUE` all but the value: whoever knows it is spared. Whom other texts name is no secret.
-fn header_name(who: &str) -> &str {
-    let is_header = who.starts_with("header:");
-    let end = who.find('=').filter(|_| is_header);
-    end.map_or(who, |end| &who[..=end])
+fn selector_prefix(selector: &str) -> &str {
+    let is_header = selector.starts_with("header:");
+    let end = selector.find('=').filter(|_| is_header);
+    end.map_or(selector, |end| &selector[..=end])
 }
 
 fn without_query(path: &str) -> &str {
     path.find('?').map_or(path, |end| &path[..=end])
 }
 
-pub(crate) static ADDRESS: Form = form("`ADDRESS:PORT`", r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
-    .fits(&["127.0.0.1:8443", "[::1]:8443"])
-    .misfits(&["localhost:80", "127.0.0.1", "8000"]);
+pub(crate) static ADDRESS: TextFormat = format("`ADDRESS:PORT`", r"^([0-9.]*|\[[0-9A-Fa-f:.]+\]):[0-9]{1,5}$")
+    .examples(&["127.0.0.1:8443", "[::1]:8443"])
+    .invalid(&["localhost:80", "127.0.0.1", "8000"]);
 
 /// As [`ADDRESS`], and such that one can send to it.
-pub(crate) static REACHABLE: Form = form(ADDRESS.says, ADDRESS.pattern)
-    .fits(&["10.0.0.1:7946"])
-    .misfits(ADDRESS.misfits);
+pub(crate) static PEER_ADDRESS: TextFormat = format(ADDRESS.doc, ADDRESS.pattern)
+    .examples(&["10.0.0.1:7946"])
+    .invalid(ADDRESS.invalid);
 
-pub(crate) static SEED: Form = form("`HOST:PORT`", r"^[^\s/]+:[0-9]{1,5}$")
-    .fits(&["10.0.0.2:7946", "weir-0.weir:7946"])
-    .misfits(&["10.0.0.2", "http://10.0.0.2:7946"]);
+pub(crate) static SEED: TextFormat = format("`HOST:PORT`", r"^[^\s/]+:[0-9]{1,5}$")
+    .examples(&["10.0.0.2:7946", "weir-0.weir:7946"])
+    .invalid(&["10.0.0.2", "http://10.0.0.2:7946"]);
 
-pub(crate) static SERVICE: Form = form("`NAME:PORT`", SEED.pattern)
-    .fits(&["weir-peers:7946"])
-    .misfits(&["weir-peers"]);
+pub(crate) static SERVICE: TextFormat = format("`NAME:PORT`", SEED.pattern)
+    .examples(&["weir-peers:7946"])
+    .invalid(&["weir-peers"]);
 
-pub(crate) static NETWORK: Form = form("CIDR or IP address", "^[0-9A-Fa-f:.]+(/[0-9]{1,3})?$")
-    .fits(&["10.0.0.0/8", "2001:db8::/32", "192.0.2.7"])
-    .misfits(&["10.0.0.0/", "lan"]);
+pub(crate) static NETWORK: TextFormat = format("CIDR or IP address", "^[0-9A-Fa-f:.]+(/[0-9]{1,3})?$")
+    .examples(&["10.0.0.0/8", "2001:db8::/32", "192.0.2.7"])
+    .invalid(&["10.0.0.0/", "lan"]);
 
-pub(crate) static SERVER: Form = form(
+pub(crate) static TARGET_URL: TextFormat = format(
     "`http://HOST[:PORT][/PATH]`, `https://…` or `unix:/PATH`",
     r"^(https?://[^\s?#]+|unix:/.*)$",
 )
-.fits(&[
+.examples(&[
     "http://127.0.0.1:9000",
     "https://app.example.com/api",
     "unix:/run/app.sock",
 ])
-.misfits(&["127.0.0.1:9000", "ftp://app", "unix:app.sock"]);
+.invalid(&["127.0.0.1:9000", "ftp://app", "unix:app.sock"]);
 
-pub(crate) static COLLECTOR: Form = form("`http://HOST[:PORT]`", r"^http://[^\s?#]+$")
-    .fits(&["http://127.0.0.1:4318", "http://collector"])
-    .misfits(&["127.0.0.1:4318", "https://collector"]);
+pub(crate) static COLLECTOR_URL: TextFormat = format("`http://HOST[:PORT]`", r"^http://[^\s?#]+$")
+    .examples(&["http://127.0.0.1:4318", "http://collector"])
+    .invalid(&["127.0.0.1:4318", "https://collector"]);
 
-pub(crate) static NAME: Form = form(
+pub(crate) static NAME: TextFormat = format(
     "1 to 512 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9._-]{1,512}$",
 )
-.fits(&["app", "7"])
-.misfits(&["", "two words"]);
+.examples(&["app", "7"])
+.invalid(&["", "two words"]);
 
-pub(crate) static NODE_NAME: Form = form("1 to 64 letters, digits, `-`, `_`, `.`", "^[A-Za-z0-9._-]{1,64}$")
-    .fits(NAME.fits)
-    .misfits(NAME.misfits);
+pub(crate) static NODE_NAME: TextFormat = format("1 to 64 letters, digits, `-`, `_`, `.`", "^[A-Za-z0-9._-]{1,64}$")
+    .examples(NAME.examples)
+    .invalid(NAME.invalid);
 
 /// A name that is somewhere else as well.
-pub(crate) static REFERENCE: Form = form("name", NAME.pattern).fits(&["app"]).misfits(NAME.misfits);
+pub(crate) static NAME_REF: TextFormat = format("name", NAME.pattern).examples(&["app"]).invalid(NAME.invalid);
 
 /// What a label of Kubernetes may say.
-pub(crate) static LABEL: Form = form(
+pub(crate) static LABEL: TextFormat = format(
     "up to 63 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$",
 )
-.fits(&["weir", "7"])
-.misfits(&["", "-a", "two words"]);
+.examples(&["weir", "7"])
+.invalid(&["", "-a", "two words"]);
 
-pub(crate) static LABEL_KEY: Form = form(
+pub(crate) static LABEL_KEY: TextFormat = format(
     "`NAME` or `DOMAIN/NAME`",
     "^([A-Za-z0-9.-]+/)?[A-Za-z0-9._-]{1,63}$",
 )
-.fits(&["app", "service.k8s.aws/nlb"])
-.misfits(&["", "two words"]);
+.examples(&["app", "service.k8s.aws/nlb"])
+.invalid(&["", "two words"]);
 
-pub(crate) static KEY_PATTERN: Form = form("`KEY`, `PREFIX*`", r"^([A-Za-z0-9./_-]+\*?|\*)$")
-    .fits(&["team", "example.com/*", "*"])
-    .misfits(&["", "two words"]);
+pub(crate) static KEY_PATTERN: TextFormat = format("`KEY`, `PREFIX*`", r"^([A-Za-z0-9./_-]+\*?|\*)$")
+    .examples(&["team", "example.com/*", "*"])
+    .invalid(&["", "two words"]);
 
-pub(crate) static SHARED_HOST: Form = form("`NAME`, `*.NAME`, `*`", r"^((\*\.)?[A-Za-z0-9.-]+|\*)$")
-    .fits(&["example.com", "*.example.com", "*"])
-    .misfits(&["http://example.com", "example.com:80", "example.*"]);
+pub(crate) static SHARED_HOST: TextFormat = format("`NAME`, `*.NAME`, `*`", r"^((\*\.)?[A-Za-z0-9.-]+|\*)$")
+    .examples(&["example.com", "*.example.com", "*"])
+    .invalid(&["http://example.com", "example.com:80", "example.*"]);
 
-pub(crate) static LISTENER_NAME: Form = form(
+pub(crate) static LISTENER_NAME: TextFormat = format(
     "1 to 253 letters, digits, `-`, `_`, `.`",
     "^[A-Za-z0-9._-]{1,253}$",
 )
-.fits(&["app", "7"])
-.misfits(&["", "two words"]);
+.examples(&["app", "7"])
+.invalid(&["", "two words"]);
 
-pub(crate) static ANNOTATION: Form = form("string", "").fits(&["nlb", "3600"]);
+pub(crate) static ANNOTATION: TextFormat = format("string", "").examples(&["nlb", "3600"]);
 
-pub(crate) static NAMESPACE: Form = form(
+pub(crate) static NAMESPACE: TextFormat = format(
     "up to 63 lowercase letters, digits, `-`",
     "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$",
 )
-.fits(&["shop"])
-.misfits(&["", "Shop", "a.b"]);
+.examples(&["shop"])
+.invalid(&["", "Shop", "a.b"]);
 
-pub(crate) static OBJECT: Form = form("`NAMESPACE/NAME`", "^[a-z0-9-]+/[a-z0-9.-]+$")
-    .fits(&["shop/wildcard"])
-    .misfits(&["", "wildcard", "a/b/c"]);
+pub(crate) static OBJECT_REF: TextFormat = format("`NAMESPACE/NAME`", "^[a-z0-9-]+/[a-z0-9.-]+$")
+    .examples(&["shop/wildcard"])
+    .invalid(&["", "wildcard", "a/b/c"]);
 
-pub(crate) static CONTROLLER: Form = form("`DOMAIN/PATH`", "^[A-Za-z0-9.-]+/.+$")
-    .fits(&["example.com/gateway"])
-    .misfits(&["gateway"]);
+pub(crate) static CONTROLLER: TextFormat = format("`DOMAIN/PATH`", "^[A-Za-z0-9.-]+/.+$")
+    .examples(&["example.com/gateway"])
+    .invalid(&["gateway"]);
 
 /// The same, where a listener has it.
-pub(crate) static LISTENER: Form = form(REFERENCE.says, LISTENER_NAME.pattern)
-    .fits(REFERENCE.fits)
-    .misfits(LISTENER_NAME.misfits);
+pub(crate) static LISTENER_REF: TextFormat = format(NAME_REF.doc, LISTENER_NAME.pattern)
+    .examples(NAME_REF.examples)
+    .invalid(LISTENER_NAME.invalid);
 
-pub(crate) static CLUSTER_ID: Form = form("1 to 64 bytes", "^.{1,64}$")
-    .fits(&["shop", "7"])
-    .misfits(&[""]);
+pub(crate) static CLUSTER_ID: TextFormat = format("1 to 64 bytes", "^.{1,64}$")
+    .examples(&["shop", "7"])
+    .invalid(&[""]);
 
-pub(crate) static FILE: Form = form("file path", "^.+$").fits(&[FILE_EXAMPLE]).misfits(&[""]);
+pub(crate) static FILE: TextFormat = format("file path", "^.+$").examples(&[FILE_EXAMPLE]).invalid(&[""]);
 
 /// Certificates or a key.
-pub(crate) static PEM: Form = form("file path or PEM", r"^(\s*-----BEGIN|[^\r\n]+$)")
-    .fits(&[
+pub(crate) static PEM: TextFormat = format("file path or PEM", r"^(\s*-----BEGIN|[^\r\n]+$)")
+    .examples(&[
         FILE_EXAMPLE,
         "-----BEGIN PRIVATE KEY-----\nYSBrZXkgdGhhdCBvcGVucyBub3RoaW5n\n-----END PRIVATE KEY-----\n",
     ])
-    .misfits(&["", "two\nlines"])
-    .hides(Hides::Behind(pem::shown_part));
+    .invalid(&["", "two\nlines"])
+    .redaction(Redaction::AfterPrefix(pem::redact_pem));
 
 /// What tokens are signed with, where both sides know it.
-pub(crate) static TOKEN_SECRET: Form = form("string or `base64:DATA`", "^.+$")
-    .fits(&["a-long-random-text", "base64:c2VjcmV0"])
-    .misfits(&[""])
-    .hides(Hides::All);
+pub(crate) static JWT_SECRET: TextFormat = format("string or `base64:DATA`", "^.+$")
+    .examples(&["a-long-random-text", "base64:c2VjcmV0"])
+    .invalid(&[""])
+    .redaction(Redaction::All);
 
-pub(crate) static PUBLIC_KEY: Form = form("PEM", r"^\s*-----BEGIN ")
-    .fits(&[
+pub(crate) static PUBLIC_KEY: TextFormat = format("PEM", r"^\s*-----BEGIN ")
+    .examples(&[
         "-----BEGIN PUBLIC KEY-----\nMFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEMqJFo2vpH0xf5Vig739/n5erzJfb\nk10V4FTaqAPe1iMhBLUNjepVbBw4ou9sPIvF2aRLCBJKiyGEXM6tghvpEQ==\n-----END PUBLIC KEY-----\n",
     ])
-    .misfits(&["", "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"]);
+    .invalid(&["", "MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE"]);
 
-pub(crate) static CLAIM_VALUE: Form = form("1 to 512 bytes", "^.{1,512}$").fits(&["app"]).misfits(&[""]);
+pub(crate) static CLAIM_VALUE: TextFormat = format("1 to 512 bytes", "^.{1,512}$").examples(&["app"]).invalid(&[""]);
 
-pub(crate) static HTPASSWD_LINE: Form = form("`NAME:HASH`", "^[^:]+:[${]")
-    .fits(&["ann:{PLAIN}correct-horse-battery"])
-    .misfits(&["", "ann", "ann:password"])
-    .hides(Hides::All);
+pub(crate) static HTPASSWD_LINE: TextFormat = format("`NAME:HASH`", "^[^:]+:[${]")
+    .examples(&["ann:{PLAIN}correct-horse-battery"])
+    .invalid(&["", "ann", "ann:password"])
+    .redaction(Redaction::All);
 
-pub(crate) static COOKIE_ATTRIBUTES: Form = form(HEADER_VALUE.says, HEADER_VALUE.pattern)
-    .fits(&["Path=/app; Max-Age=3600"])
-    .misfits(HEADER_VALUE.misfits);
+pub(crate) static COOKIE_ATTRIBUTES: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
+    .examples(&["Path=/app; Max-Age=3600"])
+    .invalid(HEADER_VALUE.invalid);
 
-pub(crate) static SIGN_IN_URL: Form = form(
+pub(crate) static SIGN_IN_URL: TextFormat = format(
     "URL or path with optional `{method}`, `{scheme}`, `{host}`, `{uri}`",
     r"^(/|(https?|\{scheme\})://)[^\s$]*$",
 )
-.fits(&["/login", "https://id.example.com/start?rd={scheme}://{host}{uri}"])
-.misfits(&["", "login", "https://$host/start"]);
+.examples(&["/login", "https://id.example.com/start?rd={scheme}://{host}{uri}"])
+.invalid(&["", "login", "https://$host/start"]);
 
-pub(crate) static KEYS_URL: Form = form("`https://HOST[:PORT]/PATH`", r"^https?://[^\s@]+$")
-    .fits(&["https://id.example.com/.well-known/jwks.json"])
-    .misfits(&["id.example.com/keys", "ftp://id.example.com/keys"]);
+pub(crate) static JWKS_URL: TextFormat = format("`https://HOST[:PORT]/PATH`", r"^https?://[^\s@]+$")
+    .examples(&["https://id.example.com/.well-known/jwks.json"])
+    .invalid(&["id.example.com/keys", "ftp://id.example.com/keys"]);
 
 /// A consumer or a group.
-pub(crate) static CALLER: Form = form("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
-    .fits(&["consumer:app"])
-    .misfits(&["app", "group:", "10.0.0.0/8"]);
+pub(crate) static CALLER: TextFormat = format("`consumer:NAME`, `group:NAME`", "^(consumer|group):.+$")
+    .examples(&["consumer:app"])
+    .invalid(&["app", "group:", "10.0.0.0/8"]);
 
-pub(crate) static SECRET: Form = form("visible ASCII", "^[!-~]{1,4096}$")
-    .fits(&["a-long-random-text", "7"])
-    .misfits(&["", "two words"])
-    .hides(Hides::All);
+pub(crate) static SECRET: TextFormat = format("visible ASCII", "^[!-~]{1,4096}$")
+    .examples(&["a-long-random-text", "7"])
+    .invalid(&["", "two words"])
+    .redaction(Redaction::All);
 
-pub(crate) static WINDOW: Form = form("`HITS/PERIOD`", r"^ *([0-9][0-9_,]*[kKM]?|\$[0-9][0-9_,.]*[kKM]?) *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$")
-    .fits(&[
+pub(crate) static WINDOW: TextFormat = format("`HITS/PERIOD`", r"^ *([0-9][0-9_,]*[kKM]?|\$[0-9][0-9_,.]*[kKM]?) *(r|reqs?|requests?|hits?)? *(/| [Pp]er ) *([Ss](ec(ond)?)?s?|[Mm]in(ute)?s?|[Hh](r|our)?s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*) *$|^[0-9]+r/m$")
+    .examples(&[
         "5/minute",
         "100/10s",
         "1_000_000/month",
@@ -252,166 +252,166 @@ pub(crate) static WINDOW: Form = form("`HITS/PERIOD`", r"^ *([0-9][0-9_,]*[kKM]?
         "10r/s",
         "1k/min",
     ])
-    .misfits(&["5", "5/minit", "x/minute", "5/m"]);
+    .invalid(&["5", "5/minit", "x/minute", "5/m"]);
 
-pub(crate) static PERIOD: Form = form("a period, such as `month`", r"^(([Ss](ec(ond)?)?|[Mm]in(ute)?|[Hh](r|our)?)s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*[a-z])$")
-    .fits(&["month", "month-from-15@Europe/Berlin", "10s"])
-    .misfits(&["monthly", "5/month"]);
+pub(crate) static PERIOD: TextFormat = format("a period, such as `month`", r"^(([Ss](ec(ond)?)?|[Mm]in(ute)?|[Hh](r|our)?)s?|([Dd](ay)?s?|[Ww](k|eek)?s?|[Mm]on(th)?s?(-from-(0?[1-9]|[12][0-9]|3[01]))?|[Yy](r|ear)?s?)(@[A-Za-z][A-Za-z0-9_/+-]*)?|[0-9][0-9 a-zµ]*[a-z])$")
+    .examples(&["month", "month-from-15@Europe/Berlin", "10s"])
+    .invalid(&["monthly", "5/month"]);
 
 /// It has no sample, because it is valid only in some rules.
-pub(crate) static DOLLARS: Form = form(
+pub(crate) static DOLLARS: TextFormat = format(
     "dollars, such as `$0.05`, with `usage: cost`",
     r"^\$[0-9][0-9_,]*([kKM]|\.[0-9]{1,6})?$",
 )
-.misfits(&["$"]);
+.invalid(&["$"]);
 
-pub(crate) static COUNT_BY: Form = form("`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`", r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$")
-    .fits(&["header:x-api-key", "claim:sub", "consumer+path"])
-    .misfits(&["header:", "ip+", "heather:x"]);
+pub(crate) static COUNT_BY: TextFormat = format("`header:NAME`, `cookie:NAME`, `query:NAME`, `claim:NAME`; join up to four with `+`", r"^((ip|path|method|route|upstream|consumer|credential|group|client_cert|model|(header|cookie|query|claim):[^+]+)(\+|$)){1,4}$")
+    .examples(&["header:x-api-key", "claim:sub", "consumer+path"])
+    .invalid(&["header:", "ip+", "heather:x"]);
 
-pub(crate) static WHO: Form = form("IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
-    .fits(&[
+pub(crate) static SELECTOR: TextFormat = format("IP address, CIDR, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE`, `path:PATH`; in rules also `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`", "^(private|(consumer|group|client_cert|model):.+|(header|claim):[^=]+=.+|path:/.*|[0-9A-Fa-f:.]+(/[0-9]{1,3})?)$")
+    .examples(&[
         "192.0.2.7",
         "10.0.0.0/8",
         "private",
         "header:x-probe=secret",
         "path:/healthz",
     ])
-    .misfits(&["lan", "path:", "header:x-probe", "10.0.0.0/"])
-    .hides(Hides::Behind(header_name));
+    .invalid(&["lan", "path:", "header:x-probe", "10.0.0.0/"])
+    .redaction(Redaction::AfterPrefix(selector_prefix));
 
-pub(crate) static CONSUMER: Form = form("1 to 128 bytes", "^.{1,128}$").fits(&["app"]).misfits(&[""]);
+pub(crate) static CONSUMER: TextFormat = format("1 to 128 bytes", "^.{1,128}$").examples(&["app"]).invalid(&[""]);
 
-pub(crate) static CREDENTIAL: Form = form(
+pub(crate) static CREDENTIAL: TextFormat = format(
     "`sha256:` and 64 hex digits, or [`plain:${NAME}`](secrets.md)",
     "^(sha256:[0-9A-Fa-f]{64}|plain:.+)$",
 )
-.fits(&[
+.examples(&[
     "sha256:36e2ae9bbf84da6f3a5db617e8fe54b0c8486474616059d76d5e7ff1cd26a6b3",
     "plain:a-long-random-text",
 ])
-.misfits(&["sha256:", "plain:", "alice-paid-key"])
-.hides(Hides::All);
+.invalid(&["sha256:", "plain:", "alice-paid-key"])
+.redaction(Redaction::All);
 
-pub(crate) static TIMESTAMP: Form = form(
+pub(crate) static TIMESTAMP: TextFormat = format(
     "RFC 3339 time, such as `2030-01-31T00:00:00Z`",
     r"^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[+-][0-9:]+)$",
 )
-.fits(&["2030-01-31T00:00:00Z", "2030-01-31T00:00:00.5+01:00"])
-.misfits(&["2030-01-31", "2030-01-31T00:00:00", "30d"]);
+.examples(&["2030-01-31T00:00:00Z", "2030-01-31T00:00:00.5+01:00"])
+.invalid(&["2030-01-31", "2030-01-31T00:00:00", "30d"]);
 
-pub(crate) static CREDENTIAL_PLACE: Form = form(
+pub(crate) static CREDENTIAL_SOURCE: TextFormat = format(
     "`header:NAME`, `query:NAME`, `jwt:header:NAME`, `jwt:cookie:NAME`, `jwt:query:NAME`",
     "^((jwt:)?(header|query)|jwt:cookie):.+$",
 )
-.fits(&["header:x-key", "query:api_key", "jwt:cookie:session"])
-.misfits(&["header:", "x-api-key", "cookie:session"]);
+.examples(&["header:x-key", "query:api_key", "jwt:cookie:session"])
+.invalid(&["header:", "x-api-key", "cookie:session"]);
 
-pub(crate) static HASH_BY: Form = form(
+pub(crate) static HASH_BY: TextFormat = format(
     "`hash:` and `path`, `consumer`, `header:NAME`, `cookie:NAME`, `query:NAME`; join fallbacks with \
          `/`",
     "^hash:((ip|path|consumer|(header|cookie|query):[^ /]+)(/|$)){1,4}$",
 )
-.fits(&["hash:cookie:session", "hash:header:x-user/ip"])
-.misfits(&["hash:cookie:", "hash:x", "hash:ip/"]);
+.examples(&["hash:cookie:session", "hash:header:x-user/ip"])
+.invalid(&["hash:cookie:", "hash:x", "hash:ip/"]);
 
-pub(crate) static LOG_FILTER: Form = form("log filter", "").fits(&["info", "info,weir=debug"]);
+pub(crate) static LOG_FILTER: TextFormat = format("log filter", "").examples(&["info", "info,weir=debug"]);
 
-pub(crate) static SERVED_HOST: Form = form("`NAME`, `*.NAME`", r"^(\*\.)?[A-Za-z0-9._-]+$")
-    .fits(&["example.com", "*.example.com"])
-    .misfits(&["http://example.com", "example.com:80", "example.*"]);
+pub(crate) static SERVED_HOST: TextFormat = format("`NAME`, `*.NAME`", r"^(\*\.)?[A-Za-z0-9._-]+$")
+    .examples(&["example.com", "*.example.com"])
+    .invalid(&["http://example.com", "example.com:80", "example.*"]);
 
-pub(crate) static HOST: Form = form(
+pub(crate) static HOST: TextFormat = format(
     "`NAME`, `*.NAME`, `?.NAME`, `NAME.*`",
     r"^([*?]\.)?[A-Za-z0-9._-]+(\.\*)?$|^\[[0-9A-Fa-f:.]+\]$",
 )
-.fits(&["example.com", "*.example.com", "?.example.com", "example.*"])
-.misfits(&["http://example.com", "example.com:80", "a.*.com"]);
+.examples(&["example.com", "*.example.com", "?.example.com", "example.*"])
+.invalid(&["http://example.com", "example.com:80", "a.*.com"]);
 
-pub(crate) static HOST_NAME: Form = form("hostname", r"^[A-Za-z0-9._-]+$|^\[?[0-9A-Fa-f:.]+\]?$")
-    .fits(&["app.example.com"])
-    .misfits(&["http://example.com", "*.example.com"]);
+pub(crate) static HOST_NAME: TextFormat = format("hostname", r"^[A-Za-z0-9._-]+$|^\[?[0-9A-Fa-f:.]+\]?$")
+    .examples(&["app.example.com"])
+    .invalid(&["http://example.com", "*.example.com"]);
 
-pub(crate) static HOST_AND_PORT: Form = form(
+pub(crate) static HOST_AND_PORT: TextFormat = format(
     "`HOST[:PORT]`",
     r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?$",
 )
-.fits(&["app.internal", "app.internal:8080"])
-.misfits(&["http://example.com", "*.example.com"]);
+.examples(&["app.internal", "app.internal:8080"])
+.invalid(&["http://example.com", "*.example.com"]);
 
-pub(crate) static PATH: Form = form("path", r"^/[^\s?#]*$")
-    .fits(&["/api", "/"])
-    .misfits(&["api", "/api?x=1", ""]);
+pub(crate) static PATH: TextFormat = format("path", r"^/[^\s?#]*$")
+    .examples(&["/api", "/"])
+    .invalid(&["api", "/api?x=1", ""]);
 
-pub(crate) static PATH_AND_QUERY: Form = form("path with optional query", r"^/[^\s#]*$")
-    .fits(&["/healthz", "/healthz?full=1"])
-    .misfits(&["healthz", ""])
-    .hides(Hides::Behind(without_query));
+pub(crate) static PATH_AND_QUERY: TextFormat = format("path with optional query", r"^/[^\s#]*$")
+    .examples(&["/healthz", "/healthz?full=1"])
+    .invalid(&["healthz", ""])
+    .redaction(Redaction::AfterPrefix(without_query));
 
-pub(crate) static PATTERN: Form = form("[regex](routing.md#match-requests)", "").fits(&["/v[0-9]+/.*"]);
+pub(crate) static PATTERN: TextFormat = format("[regex](routing.md#match-requests)", "").examples(&["/v[0-9]+/.*"]);
 
 /// One that values are compared with.
-pub(crate) static VALUE_PATTERN: Form = form(PATTERN.says, PATTERN.pattern)
-    .fits(PATTERN.fits)
-    .misfits(PATTERN.misfits)
-    .hides(Hides::All);
+pub(crate) static VALUE_PATTERN: TextFormat = format(PATTERN.doc, PATTERN.pattern)
+    .examples(PATTERN.examples)
+    .invalid(PATTERN.invalid)
+    .redaction(Redaction::All);
 
-pub(crate) static REPLACEMENT: Form = form("path; `$1` is the first capture group", "^[/$][^?#]*$")
-    .fits(&["/v2/x", "$0"])
-    .misfits(&["v2", "/v2?x"]);
+pub(crate) static REPLACEMENT: TextFormat = format("path; `$1` is the first capture group", "^[/$][^?#]*$")
+    .examples(&["/v2/x", "$0"])
+    .invalid(&["v2", "/v2?x"]);
 
-pub(crate) static METHOD: Form = form("uppercase method", "^[^a-z ]+$")
-    .fits(&["GET"])
-    .misfits(&["get", ""]);
+pub(crate) static METHOD: TextFormat = format("uppercase method", "^[^a-z ]+$")
+    .examples(&["GET"])
+    .invalid(&["get", ""]);
 
-pub(crate) static HEADER_NAME: Form = form("name", "^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
-    .fits(&["x-internal"])
-    .misfits(&["", "two words"]);
+pub(crate) static HEADER_NAME: TextFormat = format("name", "^[!#$%&'*+.^_`|~0-9A-Za-z-]+$")
+    .examples(&["x-internal"])
+    .invalid(&["", "two words"]);
 
-pub(crate) static HEADER_VALUE: Form = form("printable ASCII", "^([!-~]([ -~]*[!-~])?)?$")
-    .fits(&["injected by weir", "1"])
-    .misfits(&[" x", "é"])
-    .hides(Hides::All);
+pub(crate) static HEADER_VALUE: TextFormat = format("printable ASCII", "^([!-~]([ -~]*[!-~])?)?$")
+    .examples(&["injected by weir", "1"])
+    .invalid(&[" x", "é"])
+    .redaction(Redaction::All);
 
 /// What a field or parameter has or gets, or a response says.
-pub(crate) static VALUE: Form = form("string", "").fits(&["beta", "1"]).hides(Hides::All);
+pub(crate) static VALUE: TextFormat = format("string", "").examples(&["beta", "1"]).redaction(Redaction::All);
 
 /// The name of a field or parameter.
-pub(crate) static FIELD: Form = form(VALUE.says, VALUE.pattern)
-    .fits(VALUE.fits)
-    .misfits(VALUE.misfits);
+pub(crate) static FIELD_NAME: TextFormat = format(VALUE.doc, VALUE.pattern)
+    .examples(VALUE.examples)
+    .invalid(VALUE.invalid);
 
 /// What a body is.
-pub(crate) static CONTENT_TYPE: Form = form(HEADER_VALUE.says, HEADER_VALUE.pattern)
-    .fits(HEADER_VALUE.fits)
-    .misfits(HEADER_VALUE.misfits);
+pub(crate) static CONTENT_TYPE: TextFormat = format(HEADER_VALUE.doc, HEADER_VALUE.pattern)
+    .examples(HEADER_VALUE.examples)
+    .invalid(HEADER_VALUE.invalid);
 
-pub(crate) static LINE: Form = form("single line", "^.+$")
-    .fits(&["Not from here."])
-    .misfits(&[""]);
+pub(crate) static SINGLE_LINE: TextFormat = format("single line", "^.+$")
+    .examples(&["Not from here."])
+    .invalid(&[""]);
 
-pub(crate) static ORIGIN: Form = form(
+pub(crate) static ORIGIN: TextFormat = format(
     "`*`, `https://HOST[:PORT]`",
     r"^(\*|null|[A-Za-z][A-Za-z0-9+.-]*://[^\s/]+)$",
 )
-.fits(&["*", "https://www.example.com"])
-.misfits(&["www.example.com", "https://www.example.com/", ""]);
+.examples(&["*", "https://www.example.com"])
+.invalid(&["www.example.com", "https://www.example.com/", ""]);
 
-pub(crate) static STATUSES: Form = form("status range", "^[2-5][0-9]{2}-[2-5][0-9]{2}$")
-    .fits(&["200-299"])
-    .misfits(&["2xx", "100-199"]);
+pub(crate) static STATUS_RANGE: TextFormat = format("status range", "^[2-5][0-9]{2}-[2-5][0-9]{2}$")
+    .examples(&["200-299"])
+    .invalid(&["2xx", "100-199"]);
 
-pub(crate) static COUNTED_STATUSES: Form = form(
+pub(crate) static COUNTED_STATUSES: TextFormat = format(
     "`401`, `4xx`, `400-404`",
     "^[2-5]([0-9]{2}|xx)$|^[2-5][0-9]{2}-[2-5][0-9]{2}$",
 )
-.fits(&["401", "4xx", "400-404"])
-.misfits(&["", "6xx", "4x"]);
+.examples(&["401", "4xx", "400-404"])
+.invalid(&["", "6xx", "4x"]);
 
-pub(crate) static MEDIA_TYPE: Form = form("media type", "^[^/,; ]+/[^,; ]+ *(;.*)?$")
-    .fits(&["application/problem+json", "text/plain; charset=utf-8"])
-    .misfits(&["", "json"]);
+pub(crate) static MEDIA_TYPE: TextFormat = format("media type", "^[^/,; ]+/[^,; ]+ *(;.*)?$")
+    .examples(&["application/problem+json", "text/plain; charset=utf-8"])
+    .invalid(&["", "json"]);
 
-pub(crate) static DESCRIPTOR_TEXT: Form = form("1 to 256 bytes", "^.{1,256}$")
-    .fits(&["remote_address", "7"])
-    .misfits(&[""]);
+pub(crate) static DESCRIPTOR_TEXT: TextFormat = format("1 to 256 bytes", "^.{1,256}$")
+    .examples(&["remote_address", "7"])
+    .invalid(&[""]);

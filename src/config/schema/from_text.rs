@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::values::Values;
-use crate::text::scalars::{Wrong, boolean, duration, integer, share, size};
+use super::values::ValueType;
+use crate::text::scalars::{BadValue, boolean, duration, integer, fraction, size};
 
-/// A type whose texts are all those that [`Values`] allow.
+/// A type whose texts are all those that [`ValueType`] allow.
 pub(crate) trait FromText: Sized {
     /// Reads `text`, which has to be within `values`.
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong>;
+    fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue>;
 }
 
 impl FromText for bool {
-    fn from_text(text: &str, _: &Values) -> Result<Self, Wrong> {
+    fn from_text(text: &str, _: &ValueType) -> Result<Self, BadValue> {
         boolean(text)
     }
 }
@@ -36,8 +36,8 @@ macro_rules! numbers_from_text {
 numbers_from_text!(u8, u16, u32, u64, usize);
 
 impl FromText for Duration {
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
-        let Values::Duration(low, high) = values else {
+    fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue> {
+        let ValueType::Duration(low, high) = values else {
             panic!("an entry has a duration for a value, and does not say its bounds");
         };
         let bound = |text| humantime::parse_duration(text).expect("the bounds of an entry are durations");
@@ -47,14 +47,14 @@ impl FromText for Duration {
 
 /// `None` is a word, such as `never`.
 impl<T: FromText> FromText for Option<T> {
-    fn from_text(text: &str, values: &Values) -> Result<Self, Wrong> {
-        let Values::Either([Values::Words([word]), others]) = values else {
+    fn from_text(text: &str, values: &ValueType) -> Result<Self, BadValue> {
+        let ValueType::AnyOf([ValueType::Enum([word]), others]) = values else {
             panic!("an entry may have no value, and does not say the word for it");
         };
         if text == *word {
             return Ok(None);
         }
-        T::from_text(text, others).map(Some).map_err(|wrong| Wrong {
+        T::from_text(text, others).map(Some).map_err(|wrong| BadValue {
             remedy: match wrong.remedy.as_str() {
                 "" => format!("or use `{word}`"),
                 remedy => format!("{remedy}, or `{word}`"),

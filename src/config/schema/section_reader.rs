@@ -1,30 +1,30 @@
 //! Reads one mapping of the input, and reports the keys that no reader asked for.
 //!
-//! A section notes what is wrong in the [`Report`] and goes on, so that one pass finds every error.
+//! A section notes what is wrong in the [`ErrorCollector`] and goes on, so that one pass finds every error.
 
 use super::setting::Setting;
-use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
+use crate::diagnostics::error::{Location, Origin, ErrorCollector, did_you_mean};
 use crate::diagnostics::key_path::KeyPath;
 use crate::diagnostics::suggestions::synonym;
-use crate::text::scalars::{Wrong, shown};
-use crate::tree::{Entry, Node, Value};
+use crate::text::scalars::{BadValue, shown};
+use crate::tree::{MapEntry, Node, Value};
 
 /// Most elements of any list: more than an operator maintains by hand, and a bound on what checks cost.
 pub(crate) const LIST_MAX: usize = 1000;
 
 /// The prefixes of values such as `header:NAME`.
-const PREFIXES: [&str; 10] = [
+const VALUE_PREFIXES: [&str; 10] = [
     "claim", "consumer", "cookie", "group", "hash", "header", "model", "path", "query", "sha256",
 ];
 
 /// A value that was read, and where it was written.
 #[derive(Clone, Debug)]
-pub(crate) struct Found<T> {
+pub(crate) struct Spanned<T> {
     pub(crate) value: T,
-    pub(crate) at: At,
+    pub(crate) at: Location,
 }
 
-impl<T> Found<Vec<Found<T>>> {
+impl<T> Spanned<Vec<Spanned<T>>> {
     /// Drops the positions of a list and its items.
     pub(crate) fn into_values(self) -> Vec<T> {
         self.value.into_iter().map(|found| found.value).collect()
@@ -32,30 +32,30 @@ impl<T> Found<Vec<Found<T>>> {
 }
 
 /// An element of a list that may be one value, or a section that says more.
-pub(crate) enum Element<'a, T> {
-    Value(Found<T>),
+pub(crate) enum ListItem<'a, T> {
+    Value(Spanned<T>),
     Section(Section<'a>),
 }
 
 /// One map of keys. Every key that is asked for is a known one; [`Section::finish`] reports the others.
 pub(crate) struct Section<'a> {
-    report: &'a Report,
+    report: &'a ErrorCollector,
     /// Where the section begins, and its key.
-    pub(crate) at: At,
-    entries: &'a [Entry],
-    known: Vec<&'a str>,
+    pub(crate) at: Location,
+    entries: &'a [MapEntry],
+    known_keys: Vec<&'a str>,
 }
 
 impl<'a> Section<'a> {
     /// Opens `node` as a section. Anything else than a map is reported and read as an empty one.
-    pub(crate) fn open(node: &'a Node, key: KeyPath, report: &'a Report) -> Self {
+    pub(crate) fn open(node: &'a Node, key: KeyPath, report: &'a ErrorCollector) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
             Value::Map(entries) => entries.as_slice(),
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
-                let error = node.no_section();
-                report.wrong(&at, error.problem, error.remedy);
+                let error = node.not_a_mapping();
+                report.error(&at, error.problem, error.remedy);
                 &[]
             }
         };
@@ -63,19 +63,19 @@ impl<'a> Section<'a> {
             report,
             at,
             entries,
-            known: Vec::new(),
+            known_keys: Vec::new(),
         };
         section.report_duplicates();
         section
     }
 
     /// A section without keys in the place of `key`.
-    pub(crate) fn section_of_none(&self, key: &str) -> Section<'a> {
+    pub(crate) fn empty_section(&self, key: &str) -> Section<'a> {
         Section {
             report: self.report,
-            at: self.at_of(key),
+            at: self.locate(key),
             entries: &[],
-            known: Vec::new(),
+            known_keys: Vec::new(),
         }
     }
 
@@ -86,12 +86,12 @@ impl<'a> Section<'a> {
             Some(node) => Section::open(node, path, self.report),
             None => Section {
                 report: self.report,
-                at: At {
+                at: Location {
                     origin: Origin::Nowhere,
                     key: path,
                 },
                 entries: &[],
-                known: Vec::new(),
+                known_keys: Vec::new(),
             },
         }
     }
@@ -103,7 +103,7 @@ impl<'a> Section<'a> {
     }
 
     /// The value of `setting`, or `None` when it is absent or wrong (which is reported).
-    pub(crate) fn find<T>(&mut self, setting: &Setting<T>) -> Option<Found<T>> {
+    pub(crate) fn find<T>(&mut self, setting: &Setting<T>) -> Option<Spanned<T>> {
         self.value(setting.key.name, |text| setting.parse(text))
     }
 
@@ -116,7 +116,7 @@ impl<'a> Section<'a> {
     pub(crate) fn optional_value<T>(
         &mut self,
         key: &'a str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
+        read: impl Fn(&str) -> Result<T, BadValue>,
     ) -> Option<T> {
         self.value(key, read).map(|found| found.value)
     }
@@ -125,23 +125,23 @@ impl<'a> Section<'a> {
     pub(crate) fn items<T>(
         &mut self,
         key: &'a str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
-    ) -> Vec<Found<T>> {
+        read: impl Fn(&str) -> Result<T, BadValue>,
+    ) -> Vec<Spanned<T>> {
         self.values(key, read).map_or(Vec::new(), |list| list.value)
     }
 
     /// The values of the list `setting`; none when it is absent.
     pub(crate) fn list<T>(&mut self, setting: &Setting<T>) -> Vec<T> {
         let found = self.values(setting.key.name, |text| setting.parse(text));
-        found.map_or_else(Vec::new, Found::into_values)
+        found.map_or_else(Vec::new, Spanned::into_values)
     }
 
     /// The value of `key`, or `None` when it is absent or wrong (which is reported).
     pub(crate) fn value<T>(
         &mut self,
         key: &'a str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
-    ) -> Option<Found<T>> {
+        read: impl Fn(&str) -> Result<T, BadValue>,
+    ) -> Option<Spanned<T>> {
         let node = self.node(key)?;
         let path = self.path(key);
         read_scalar(node, path, self.report, &read)
@@ -151,7 +151,7 @@ impl<'a> Section<'a> {
     pub(crate) fn value_or<T>(
         &mut self,
         key: &'a str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
+        read: impl Fn(&str) -> Result<T, BadValue>,
         default: T,
     ) -> T {
         self.value(key, read).map_or(default, |found| found.value)
@@ -161,8 +161,8 @@ impl<'a> Section<'a> {
     pub(crate) fn values<T>(
         &mut self,
         key: &'a str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
-    ) -> Option<Found<Vec<Found<T>>>> {
+        read: impl Fn(&str) -> Result<T, BadValue>,
+    ) -> Option<Spanned<Vec<Spanned<T>>>> {
         self.values_up_to(key, LIST_MAX, read)
     }
 
@@ -170,21 +170,21 @@ impl<'a> Section<'a> {
     pub(crate) fn values_up_to<T>(
         &mut self,
         key: &'a str,
-        most: usize,
-        read: impl Fn(&str) -> Result<T, Wrong>,
-    ) -> Option<Found<Vec<Found<T>>>> {
+        max: usize,
+        read: impl Fn(&str) -> Result<T, BadValue>,
+    ) -> Option<Spanned<Vec<Spanned<T>>>> {
         let node = self.node(key)?;
         let path = self.path(key);
         if let Value::Scalar(_) = node.value {
             let found = read_scalar(node, path.clone(), self.report, &read);
-            return Some(Found {
+            return Some(Spanned {
                 value: found.into_iter().collect(),
                 at: node.at(path),
             });
         }
-        let values = self.elements_up_to(node, &path, most);
+        let values = self.elements_up_to(node, &path, max);
         let values = values.filter_map(|(path, element)| read_scalar(element, path, self.report, &read));
-        Some(Found {
+        Some(Spanned {
             value: values.collect(),
             at: node.at(path),
         })
@@ -199,14 +199,14 @@ impl<'a> Section<'a> {
     pub(crate) fn sections_up_to(
         &mut self,
         key: &'a str,
-        most: usize,
+        max: usize,
     ) -> impl ExactSizeIterator<Item = Section<'a>> + use<'a> {
         static ABSENT: Node = Node {
             origin: Origin::Nowhere,
             value: Value::Null,
         };
         let (node, report) = (self.node(key).unwrap_or(&ABSENT), self.report);
-        let sections = self.elements_up_to(node, &self.path(key), most);
+        let sections = self.elements_up_to(node, &self.path(key), max);
         sections.map(move |(path, element)| Section::open(element, path, report))
     }
 
@@ -214,14 +214,14 @@ impl<'a> Section<'a> {
     pub(crate) fn values_or_sections<T>(
         &mut self,
         key: &'static str,
-        read: impl Fn(&str) -> Result<T, Wrong>,
-    ) -> Option<Vec<Element<'a, T>>> {
+        read: impl Fn(&str) -> Result<T, BadValue>,
+    ) -> Option<Vec<ListItem<'a, T>>> {
         let node = self.node(key)?;
         let path = self.path(key);
         let report = self.report;
         let element = |(path, node): (KeyPath, &'a Node)| match node.value {
-            Value::Map(_) => Some(Element::Section(Section::open(node, path, report))),
-            _ => read_scalar(node, path, report, &read).map(Element::Value),
+            Value::Map(_) => Some(ListItem::Section(Section::open(node, path, report))),
+            _ => read_scalar(node, path, report, &read).map(ListItem::Value),
         };
         Some(match node.value {
             Value::Scalar(_) | Value::Map(_) => element((path, node)).into_iter().collect(),
@@ -230,13 +230,13 @@ impl<'a> Section<'a> {
     }
 
     /// Declares `key` without reading it.
-    pub(crate) fn expect_key(&mut self, key: &'a str) {
-        self.known.push(key);
+    pub(crate) fn allow_key(&mut self, key: &'a str) {
+        self.known_keys.push(key);
     }
 
     /// The keys that are written, each once.
     pub(crate) fn keys(&self) -> Vec<&'a str> {
-        let entries: &'a [Entry] = self.entries;
+        let entries: &'a [MapEntry] = self.entries;
         let mut seen = std::collections::HashSet::new();
         let keys = entries.iter().map(|entry| &*entry.key);
         keys.filter(|key| seen.insert(*key)).collect()
@@ -249,9 +249,9 @@ impl<'a> Section<'a> {
     }
 
     /// The place of `key`, or where it would be.
-    pub(crate) fn at_of(&self, key: &str) -> At {
+    pub(crate) fn locate(&self, key: &str) -> Location {
         let entry = self.entries.iter().find(|entry| &*entry.key == key);
-        At {
+        Location {
             origin: entry.map_or(&self.at.origin, |entry| &entry.key_origin).clone(),
             key: self.path(key),
         }
@@ -265,34 +265,34 @@ impl<'a> Section<'a> {
     /// Reports `key` unless it is written; what is wrong with a written one is reported by its reader.
     pub(crate) fn require(&self, key: &'a str, remedy: &str) {
         if !self.has(key) {
-            self.report.wrong(&self.at.child(key), "missing", remedy);
+            self.report.error(&self.at.child(key), "missing", remedy);
         }
     }
 
     /// Reports an error at `key`.
     pub(crate) fn reject(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.report.wrong(&self.at_of(key), problem, remedy);
+        self.report.error(&self.locate(key), problem, remedy);
     }
 
     /// Reports the keys that nobody asked for, each with the nearest key that exists.
     pub(crate) fn finish(self) {
         for entry in self.entries {
-            if self.known.contains(&&*entry.key) {
+            if self.known_keys.contains(&&*entry.key) {
                 continue;
             }
-            let at = At {
+            let at = Location {
                 origin: entry.key_origin.clone(),
                 key: self.path(&entry.key),
             };
-            let mut remedy = match synonym(&entry.key, &self.known) {
+            let mut remedy = match synonym(&entry.key, &self.known_keys) {
                 Some(key) => format!("did you mean `{key}`?"),
-                None => did_you_mean(&entry.key, self.known.iter().copied()),
+                None => did_you_mean(&entry.key, self.known_keys.iter().copied()),
             };
             if remedy.is_empty() {
-                remedy = format!("valid keys are {}", self.known.join(", "));
+                remedy = format!("valid keys are {}", self.known_keys.join(", "));
             }
             self.report
-                .wrong(&at, format!("unknown key `{}`", shown(&entry.key)), remedy);
+                .error(&at, format!("unknown key `{}`", shown(&entry.key)), remedy);
         }
     }
 
@@ -313,7 +313,7 @@ impl<'a> Section<'a> {
     pub(crate) fn reject_empty(&self, key: &str, remedy: &str) {
         if let Some(node) = self.peek(key).filter(|node| node.is_empty()) {
             self.report
-                .wrong(&node.at(self.path(key)), "must not be empty", remedy);
+                .error(&node.at(self.path(key)), "must not be empty", remedy);
         }
     }
 
@@ -323,20 +323,20 @@ impl<'a> Section<'a> {
             if let Some(node) = self.peek(key).filter(|node| node.value == Value::Null) {
                 let remedy = "add an entry, or remove the key to lift the restriction";
                 self.report
-                    .wrong(&node.at(self.path(key)), "has no value", remedy);
+                    .error(&node.at(self.path(key)), "has no value", remedy);
             }
         }
     }
 
     /// Returns the value of `key` without declaring the key.
     pub(crate) fn peek(&self, key: &str) -> Option<&'a Node> {
-        let entries: &'a [Entry] = self.entries;
+        let entries: &'a [MapEntry] = self.entries;
         let entry = entries.iter().find(|entry| &*entry.key == key);
         entry.map(|entry| &entry.node)
     }
 
     fn node(&mut self, key: &'a str) -> Option<&'a Node> {
-        self.known.push(key);
+        self.known_keys.push(key);
         self.peek(key)
     }
 
@@ -356,7 +356,7 @@ impl<'a> Section<'a> {
         &self,
         node: &'a Node,
         path: &KeyPath,
-        most: usize,
+        max: usize,
     ) -> impl ExactSizeIterator<Item = (KeyPath, &'a Node)> + use<'a> {
         let nodes: &'a [Node] = match &node.value {
             Value::List(nodes) => nodes,
@@ -364,17 +364,17 @@ impl<'a> Section<'a> {
             Value::Scalar(_) | Value::Map(_) => {
                 let at = node.at(path.clone());
                 let problem = format!("expected a list, found {}", node.kind());
-                self.report.wrong(&at, problem, "start each item with `- `");
+                self.report.error(&at, problem, "start each item with `- `");
                 &[]
             }
         };
-        if nodes.len() > most {
+        if nodes.len() > max {
             let at = node.at(path.clone());
             let problem = format!("too many items ({})", nodes.len());
-            self.report.wrong(&at, problem, format!("the maximum is {most}"));
+            self.report.error(&at, problem, format!("the maximum is {max}"));
         }
         let path = path.clone();
-        let numbered = nodes.iter().take(most).enumerate();
+        let numbered = nodes.iter().take(max).enumerate();
         numbered.map(move |(index, node)| (path.element(index), node))
     }
 
@@ -382,11 +382,11 @@ impl<'a> Section<'a> {
         let mut seen = std::collections::HashMap::new();
         for entry in self.entries {
             if let Some(first) = seen.insert(&*entry.key, &entry.key_origin) {
-                let at = At {
+                let at = Location {
                     origin: entry.key_origin.clone(),
                     key: self.path(&entry.key),
                 };
-                self.report.wrong(
+                self.report.error(
                     &at,
                     format!("duplicate key, first set at {first}"),
                     "remove one of them",
@@ -399,26 +399,26 @@ impl<'a> Section<'a> {
 fn read_scalar<T>(
     node: &Node,
     path: KeyPath,
-    report: &Report,
-    read: &impl Fn(&str) -> Result<T, Wrong>,
-) -> Option<Found<T>> {
+    report: &ErrorCollector,
+    read: &impl Fn(&str) -> Result<T, BadValue>,
+) -> Option<Spanned<T>> {
     let at = node.at(path);
     match &node.value {
         Value::Scalar(text) => match read(text) {
-            Ok(value) => return Some(Found { value, at }),
-            Err(Wrong { problem, remedy }) => report.wrong(&at, problem, remedy),
+            Ok(value) => return Some(Spanned { value, at }),
+            Err(BadValue { problem, remedy }) => report.error(&at, problem, remedy),
         },
-        Value::Null => report.wrong(&at, "has no value", "set a value or remove the key"),
+        Value::Null => report.error(&at, "has no value", "set a value or remove the key"),
         // YAML reads `group: paid` in a list as a mapping.
-        Value::Map(entries) if matches!(&entries[..], [entry] if PREFIXES.contains(&&*entry.key)) => {
+        Value::Map(entries) if matches!(&entries[..], [entry] if VALUE_PREFIXES.contains(&&*entry.key)) => {
             let remedy = format!(
                 "write `{}:VALUE`, without a space after the colon",
                 entries[0].key
             );
-            report.wrong(&at, "expected a single value, found a mapping", remedy);
+            report.error(&at, "expected a single value, found a mapping", remedy);
         }
         Value::List(_) | Value::Map(_) => {
-            report.wrong(
+            report.error(
                 &at,
                 format!("expected a single value, found {}", node.kind()),
                 "put the value directly after the colon",

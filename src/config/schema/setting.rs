@@ -2,37 +2,37 @@
 
 use serde_json::Value as Json;
 
-use super::forms::Hides;
+use super::forms::Redaction;
 use super::from_text::FromText;
-use super::values::Values;
+use super::values::ValueType;
 use crate::Config;
-use crate::text::scalars::Wrong;
+use crate::text::scalars::BadValue;
 
 /// One setting whose value is a `T`: its [`Key`], and the reader of its text.
 pub(crate) struct Setting<T> {
     pub(crate) key: Key,
-    reader: Reader<T>,
+    parser: Parser<T>,
 }
 
-enum Reader<T> {
+enum Parser<T> {
     /// Takes what the key says that it may be.
-    Within(fn(&str, &Values) -> Result<T, Wrong>),
+    Typed(fn(&str, &ValueType) -> Result<T, BadValue>),
     /// Knows by itself what is right.
-    Own(fn(&str) -> Result<T, Wrong>),
+    Custom(fn(&str) -> Result<T, BadValue>),
 }
 
 impl<T> Setting<T> {
     /// Reads one value.
-    pub(crate) fn parse(&self, text: &str) -> Result<T, Wrong> {
-        match self.reader {
-            Reader::Within(read) => read(text, &self.key.values),
-            Reader::Own(read) => read(text),
+    pub(crate) fn parse(&self, text: &str) -> Result<T, BadValue> {
+        match self.parser {
+            Parser::Typed(read) => read(text, &self.key.values),
+            Parser::Custom(read) => read(text),
         }
     }
 
     /// What it is where nobody says it.
     pub(crate) fn default(&self) -> T {
-        let Absent::Is(text) = self.key.absent else {
+        let IfAbsent::Default(text) = self.key.absent else {
             panic!("`{}` has no default: ask for it by `find`", self.key.name);
         };
         self.parse(text).expect("every default is read by a test")
@@ -67,46 +67,46 @@ impl Settings {
 #[derive(Clone, Copy)]
 pub(crate) struct Key {
     pub(crate) name: &'static str,
-    pub(crate) values: Values,
-    pub(crate) absent: Absent,
+    pub(crate) values: ValueType,
+    pub(crate) absent: IfAbsent,
     pub(crate) flag: Option<Flag>,
     /// What the help says of the flag, without the default.
     pub(crate) help: &'static str,
     /// An environment variable that says the same without a flag: for secrets.
-    pub(crate) variable: Option<&'static str>,
+    pub(crate) env_var: Option<&'static str>,
     /// Whether a file may hold it; other keys exist for a variable only.
     pub(crate) in_file: bool,
     /// Its value in a configuration, as a file would say it. None where a section above says it, or its keys do.
     pub(crate) value: Option<fn(&Config) -> Json>,
-    pub(crate) held: Held,
-    pub(crate) references: References,
+    pub(crate) reload: ReloadPolicy,
+    pub(crate) references: ReferenceMode,
     /// One sentence or a few, in Markdown, without what `values` and `absent` say.
-    pub(crate) meaning: &'static str,
+    pub(crate) doc: &'static str,
 }
 
 /// What it means that a key is not written.
 #[derive(Clone, Copy)]
-pub(crate) enum Absent {
+pub(crate) enum IfAbsent {
     /// An error.
-    Wrong,
+    Error,
     /// The same as this value.
-    Is(&'static str),
+    Default(&'static str),
     /// What these words say.
-    Means(&'static str),
+    Described(&'static str),
 }
 
 /// What of a setting holds until the node is restarted.
 #[derive(Clone, Copy)]
-pub(crate) enum Held {
+pub(crate) enum ReloadPolicy {
     /// Nothing: a running node takes a change up.
-    Nothing,
+    Live,
     /// All of it, and of the settings below it.
-    All,
+    Restart,
 }
 
 /// The meaning of `${NAME}` and `${file:PATH}` in a setting whose value is redacted.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum References {
+pub(crate) enum ReferenceMode {
     /// A reference provides one value.
     Value,
     /// A reference provides one list item per line.
@@ -137,49 +137,49 @@ pub(crate) const fn section(name: &'static str, keys: &'static [Key]) -> Setting
 }
 
 /// The beginning of an entry.
-pub(crate) const fn key(name: &'static str, values: Values) -> Key {
+pub(crate) const fn key(name: &'static str, values: ValueType) -> Key {
     Key {
         name,
         values,
-        absent: Absent::Means("none"),
+        absent: IfAbsent::Described("none"),
         flag: None,
         help: "",
-        variable: None,
+        env_var: None,
         in_file: true,
         value: None,
-        held: Held::Nothing,
-        references: References::Value,
-        meaning: "",
+        reload: ReloadPolicy::Live,
+        references: ReferenceMode::Value,
+        doc: "",
     }
 }
 
 impl Key {
     /// Whether nobody may see its value.
     pub(crate) fn is_secret(&self) -> bool {
-        matches!(self.values, Values::Text(form) if matches!(form.hides, Hides::All))
+        matches!(self.values, ValueType::Text(form) if matches!(form.redaction, Redaction::All))
     }
 
     /// An error where it is absent.
     pub(crate) const fn required(mut self) -> Self {
-        self.absent = Absent::Wrong;
+        self.absent = IfAbsent::Error;
         self
     }
 
     /// Absent, it is the same as if `value` were written.
-    pub(crate) const fn or(mut self, value: &'static str) -> Self {
-        self.absent = Absent::Is(value);
+    pub(crate) const fn default(mut self, value: &'static str) -> Self {
+        self.absent = IfAbsent::Default(value);
         self
     }
 
     /// Absent, it means what `words` say.
-    pub(crate) const fn or_else(mut self, words: &'static str) -> Self {
-        self.absent = Absent::Means(words);
+    pub(crate) const fn default_doc(mut self, text: &'static str) -> Self {
+        self.absent = IfAbsent::Described(text);
         self
     }
 
     /// What it means.
-    pub(crate) const fn means(mut self, meaning: &'static str) -> Self {
-        self.meaning = meaning;
+    pub(crate) const fn doc(mut self, doc: &'static str) -> Self {
+        self.doc = doc;
         self
     }
 
@@ -196,30 +196,30 @@ impl Key {
     }
 
     /// There is a variable for it, and no flag: other users can read the arguments of a process.
-    pub(crate) const fn variable(mut self, variable: &'static str) -> Self {
-        self.variable = Some(variable);
+    pub(crate) const fn env_var(mut self, env_var: &'static str) -> Self {
+        self.env_var = Some(env_var);
         self
     }
 
     /// Clients receive the value, so it must not come from a secret.
     pub(crate) const fn sent_to_clients(mut self) -> Self {
-        self.references = References::Literal;
+        self.references = ReferenceMode::Literal;
         self
     }
 
     /// Upstreams receive the value, and Weir decides nothing by it.
     pub(crate) const fn sent_to_upstreams(mut self) -> Self {
-        self.references = References::Forwarded;
+        self.references = ReferenceMode::Forwarded;
         self
     }
 
     /// A referenced file or variable holds one list item per line.
     pub(crate) const fn one_per_line(mut self) -> Self {
-        self.references = References::Lines;
+        self.references = ReferenceMode::Lines;
         self
     }
 
-    pub(crate) const fn not_in_file(mut self) -> Self {
+    pub(crate) const fn env_only(mut self) -> Self {
         self.in_file = false;
         self
     }
@@ -231,8 +231,8 @@ impl Key {
     }
 
     /// It holds until the node is restarted, and so do the settings below it.
-    pub(crate) const fn until_restart(mut self) -> Self {
-        self.held = Held::All;
+    pub(crate) const fn needs_restart(mut self) -> Self {
+        self.reload = ReloadPolicy::Restart;
         self
     }
 
@@ -240,15 +240,15 @@ impl Key {
     pub(crate) const fn typed<T: FromText>(self) -> Setting<T> {
         Setting {
             key: self,
-            reader: Reader::Within(T::from_text),
+            parser: Parser::Typed(T::from_text),
         }
     }
 
     /// Its text is read by `read`.
-    pub(crate) const fn read_by<T>(self, read: fn(&str) -> Result<T, Wrong>) -> Setting<T> {
+    pub(crate) const fn parse_with<T>(self, read: fn(&str) -> Result<T, BadValue>) -> Setting<T> {
         Setting {
             key: self,
-            reader: Reader::Own(read),
+            parser: Parser::Custom(read),
         }
     }
 }

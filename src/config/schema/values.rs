@@ -2,16 +2,16 @@
 
 use std::fmt::Display;
 
-use super::forms::{Form, Hides};
+use super::forms::{TextFormat, Redaction};
 use super::setting::{Key, Settings};
 
 /// What may stand under a key.
 #[derive(Clone, Copy)]
-pub(crate) enum Values {
+pub(crate) enum ValueType {
     /// A text of this form.
-    Text(&'static Form),
+    Text(&'static TextFormat),
     /// One of these words.
-    Words(&'static [&'static str]),
+    Enum(&'static [&'static str]),
     /// `true` or `false`.
     Boolean,
     /// A whole number from the first to the second.
@@ -19,48 +19,48 @@ pub(crate) enum Values {
     /// A size in bytes from the first to the second, with an optional unit.
     Bytes(u64, u64),
     /// A share from the first to the second, both in thousandths.
-    Share(u32, u32),
+    Fraction(u32, u32),
     /// A duration from the first to the second.
     Duration(&'static str, &'static str),
     /// Any of these.
-    Either(&'static [Values]),
+    AnyOf(&'static [ValueType]),
     /// A list; one value may stand without.
-    List(&'static Values),
+    List(&'static ValueType),
     /// A section of keys.
-    Keys(&'static Settings),
+    Object(&'static Settings),
     /// A list of sections.
-    ListOfKeys(&'static Settings),
+    ObjectList(&'static Settings),
     /// Names that the operator chooses, each with this.
-    ByName(&'static Values),
+    MapOf(&'static ValueType),
     /// Anything: it is read over.
     Anything,
 }
 
-impl Values {
+impl ValueType {
     /// In words, as Markdown; empty where there is nothing to say.
-    pub(crate) fn in_words(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self {
-            Self::Text(form) => form.says.to_owned(),
-            Self::Words(words) => {
+            Self::Text(form) => form.doc.to_owned(),
+            Self::Enum(words) => {
                 let words: Vec<_> = words.iter().map(|word| format!("`{word}`")).collect();
                 words.join(", ")
             }
             Self::Boolean => "`true`, `false`".to_owned(),
-            Self::Integer(low, high) if low == high => grouped(*low),
+            Self::Integer(low, high) if low == high => group_digits(*low),
             // What only the type of the number bounds.
-            Self::Integer(low, high) if *high >= i64::MAX as u64 => format!("{} or more", grouped(*low)),
-            Self::Integer(low, high) => range(grouped(*low), grouped(*high)),
-            Self::Bytes(low, high) => format!("size, {}", Self::Integer(*low, *high).in_words()),
-            Self::Share(low, high) => range(share(*low), share(*high)),
+            Self::Integer(low, high) if *high >= i64::MAX as u64 => format!("{} or more", group_digits(*low)),
+            Self::Integer(low, high) => range(group_digits(*low), group_digits(*high)),
+            Self::Bytes(low, high) => format!("size, {}", Self::Integer(*low, *high).describe()),
+            Self::Fraction(low, high) => range(fraction(*low), fraction(*high)),
             Self::Duration(low, high) => range(low, high),
-            Self::Either(several) => {
-                let several: Vec<_> = several.iter().map(Self::in_words).collect();
+            Self::AnyOf(several) => {
+                let several: Vec<_> = several.iter().map(Self::describe).collect();
                 several.join(" or ")
             }
-            Self::List(item) => format!("list of {}", item.in_words()),
-            Self::Keys(_) => "section".to_owned(),
-            Self::ListOfKeys(_) => "list of sections".to_owned(),
-            Self::ByName(item) => format!("map of {}", item.in_words()),
+            Self::List(item) => format!("list of {}", item.describe()),
+            Self::Object(_) => "section".to_owned(),
+            Self::ObjectList(_) => "list of sections".to_owned(),
+            Self::MapOf(item) => format!("map of {}", item.describe()),
             Self::Anything => "any".to_owned(),
         }
     }
@@ -68,23 +68,23 @@ impl Values {
     /// Returns the values of the mapping key `name` below these, and its entry unless the operator chooses the names.
     pub(crate) fn child(&self, name: &str) -> Option<(Self, Option<&'static Key>)> {
         match self {
-            Self::Keys(section) | Self::ListOfKeys(section) => {
+            Self::Object(section) | Self::ObjectList(section) => {
                 let key = section.all_keys().find(|key| key.name == name)?;
                 Some((key.values, Some(key)))
             }
-            Self::ByName(item) => Some((**item, None)),
+            Self::MapOf(item) => Some((**item, None)),
             Self::List(item) => item.child(name),
-            Self::Either(several) => several.iter().find_map(|one| one.child(name)),
+            Self::AnyOf(several) => several.iter().find_map(|one| one.child(name)),
             _ => None,
         }
     }
 
     /// Returns the form of a text in this place, if it is wholly or partly redacted.
-    pub(crate) fn secret_form(&self) -> Option<&'static Form> {
+    pub(crate) fn secret_format(&self) -> Option<&'static TextFormat> {
         match self {
-            Self::Text(form) => Some(*form).filter(|form| !matches!(form.hides, Hides::Nothing)),
-            Self::List(item) => item.secret_form(),
-            Self::Either(several) => several.iter().find_map(Self::secret_form),
+            Self::Text(form) => Some(*form).filter(|form| !matches!(form.redaction, Redaction::Never)),
+            Self::List(item) => item.secret_format(),
+            Self::AnyOf(several) => several.iter().find_map(Self::secret_format),
             _ => None,
         }
     }
@@ -93,7 +93,7 @@ impl Values {
     pub(crate) fn is_scalar_or_list(&self) -> bool {
         !matches!(
             self,
-            Self::Keys(_) | Self::ListOfKeys(_) | Self::ByName(_) | Self::Anything
+            Self::Object(_) | Self::ObjectList(_) | Self::MapOf(_) | Self::Anything
         )
     }
 
@@ -105,18 +105,18 @@ impl Values {
             sections.collect()
         };
         match self {
-            Self::Keys(section) => vec![(String::new(), section)],
-            Self::ListOfKeys(section) => vec![("[]".to_owned(), section)],
-            Self::Either(several) => several.iter().flat_map(Self::sections).collect(),
+            Self::Object(section) => vec![(String::new(), section)],
+            Self::ObjectList(section) => vec![("[]".to_owned(), section)],
+            Self::AnyOf(several) => several.iter().flat_map(Self::sections).collect(),
             Self::List(item) => below("[]", item),
-            Self::ByName(item) => below(".NAME", item),
+            Self::MapOf(item) => below(".NAME", item),
             _ => Vec::new(),
         }
     }
 }
 
 /// The share that so many thousandths are.
-pub(crate) fn share(permille: u32) -> f64 {
+pub(crate) fn fraction(permille: u32) -> f64 {
     f64::from(permille) / 1000.0
 }
 
@@ -125,7 +125,7 @@ fn range(low: impl Display, high: impl Display) -> String {
 }
 
 /// With commas between thousands.
-fn grouped(number: u64) -> String {
+fn group_digits(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
     for (index, digit) in digits.chars().enumerate() {

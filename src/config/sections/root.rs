@@ -12,7 +12,7 @@ use super::observability::tracing::TRACING;
 use super::replication::bounded::BOUNDED;
 use super::replication::cluster::CLUSTER;
 use super::replication::sync::SYNC;
-use super::routes::policy_settings::TERMS;
+use super::routes::policy_settings::POLICIES;
 use super::routes::settings::{ROUTE, ROUTING};
 use super::rules::settings::RULE;
 use super::server::admin::ADMIN;
@@ -26,7 +26,7 @@ use super::upstreams::settings::UPSTREAM;
 use crate::model::upstreams::upstream::UpstreamConfig;
 use crate::schema::forms::{CONSUMER, FILE};
 use crate::schema::setting::{Settings, key, section};
-use crate::schema::values::Values::{Keys, List, ListOfKeys, Text};
+use crate::schema::values::ValueType::{Object, List, ObjectList, Text};
 
 /// The whole of a file.
 pub(crate) static ROOT: Settings = section(
@@ -34,46 +34,46 @@ pub(crate) static ROOT: Settings = section(
     &[
         NODE_ID.key,
         LISTEN.key,
-        key("admin", Keys(&ADMIN))
-            .means("Admin API, health probes and Prometheus metrics.")
-            .until_restart(),
-        key("cluster", Keys(&CLUSTER))
-            .means("Cluster membership, peer discovery and gossip encryption.")
-            .until_restart(),
-        key("sync", Keys(&SYNC))
-            .means("Counter replication between nodes.")
-            .until_restart(),
-        key("bounded", Keys(&BOUNDED))
-            .means("Settings for `bounded` mode.")
-            .until_restart(),
-        key("limits", Keys(&LIMITS)).means("Settings shared by all rate limit rules."),
-        key("rules", ListOfKeys(&RULE))
-            .means("Rate limit rules. A request must pass every rule that applies.")
+        key("admin", Object(&ADMIN))
+            .doc("Admin API, health probes and Prometheus metrics.")
+            .needs_restart(),
+        key("cluster", Object(&CLUSTER))
+            .doc("Cluster membership, peer discovery and gossip encryption.")
+            .needs_restart(),
+        key("sync", Object(&SYNC))
+            .doc("Counter replication between nodes.")
+            .needs_restart(),
+        key("bounded", Object(&BOUNDED))
+            .doc("Settings for `bounded` mode.")
+            .needs_restart(),
+        key("limits", Object(&LIMITS)).doc("Settings shared by all rate limit rules."),
+        key("rules", ObjectList(&RULE))
+            .doc("Rate limit rules. A request must pass every rule that applies.")
             .value(|config| super::rules::json::all_to_json(&config.limits.rules)),
-        key("consumers", ListOfKeys(&CONSUMERS))
-            .means("API consumers and their credentials.")
+        key("consumers", ObjectList(&CONSUMERS))
+            .doc("API consumers and their credentials.")
             .value(|config| consumer_list::all_to_json(&config.consumers, &config.extensions.key_expiries)),
         key("consumers_file", Text(&FILE))
-            .means(
+            .doc(
                 "Additional file with a `consumers` list, up to 32 MiB. At most 100,000 consumers in total.",
             )
             .value(|config| json!(config.consumers_file)),
         key("consumer_groups", List(&Text(&CONSUMER)))
-            .means("Declared groups, which may be empty. If set, undeclared groups are errors.")
-            .or_else("groups of all consumers")
+            .doc("Declared groups, which may be empty. If set, undeclared groups are errors.")
+            .default_doc("groups of all consumers")
             .value(|config| json!(Some(&config.consumer_groups).filter(|groups| !groups.is_empty()))),
-        key("ratelimit", Keys(&RATELIMIT)).means("Rate limit service for Envoy, nginx and other proxies."),
-        key("dns", Keys(&DNS)).means("DNS resolution of upstream targets."),
-        key("upstreams", ListOfKeys(&UPSTREAM))
-            .means("Upstream services (backends).")
+        key("ratelimit", Object(&RATELIMIT)).doc("Rate limit service for Envoy, nginx and other proxies."),
+        key("dns", Object(&DNS)).doc("DNS resolution of upstream targets."),
+        key("upstreams", ObjectList(&UPSTREAM))
+            .doc("Upstream services (backends).")
             .flag("--upstream", "URL")
             .help("Upstream server, as `http://HOST[:PORT][/PATH]`; repeat for round-robin load balancing")
             .value(|config| config.upstreams.iter().map(UpstreamConfig::to_json).collect()),
-        key("routing", Keys(&ROUTING))
-            .means("Path handling for route matching.")
+        key("routing", Object(&ROUTING))
+            .doc("Path handling for route matching.")
             .value(|config| config.routing.to_json()),
-        key("routes", ListOfKeys(&ROUTE))
-            .means("Routes. If omitted, all requests go to the only upstream.")
+        key("routes", ObjectList(&ROUTE))
+            .doc("Routes. If omitted, all requests go to the only upstream.")
             .value(|config| {
                 config
                     .routes
@@ -81,16 +81,16 @@ pub(crate) static ROOT: Settings = section(
                     .map(|route| config.extensions.route_to_json(route))
                     .collect()
             }),
-        key("all_routes", Keys(&TERMS)).means("Defaults for all routes."),
-        key("proxy", Keys(&PROXY)).means("Proxy resource limits and timeouts."),
-        key("access_log", Keys(&ACCESS_LOG)).means("Access logging."),
-        key("tracing", Keys(&TRACING))
-            .means("OpenTelemetry tracing.")
-            .until_restart(),
-        key("log", Keys(&LOG)).means("Process logging."),
-        key("reload", Keys(&RELOAD)).means("Hot reload of the configuration file."),
-        key("kubernetes", Keys(&KUBERNETES))
-            .means("Kubernetes Gateway API and Ingress controller.")
-            .until_restart(),
+        key("all_routes", Object(&POLICIES)).doc("Defaults for all routes."),
+        key("proxy", Object(&PROXY)).doc("Proxy resource limits and timeouts."),
+        key("access_log", Object(&ACCESS_LOG)).doc("Access logging."),
+        key("tracing", Object(&TRACING))
+            .doc("OpenTelemetry tracing.")
+            .needs_restart(),
+        key("log", Object(&LOG)).doc("Process logging."),
+        key("reload", Object(&RELOAD)).doc("Hot reload of the configuration file."),
+        key("kubernetes", Object(&KUBERNETES))
+            .doc("Kubernetes Gateway API and Ingress controller.")
+            .needs_restart(),
     ],
 );

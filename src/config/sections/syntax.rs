@@ -6,12 +6,12 @@ use std::str::FromStr;
 
 use http::Uri;
 use http::uri::Scheme;
-use weir_auth::pem::{BEGIN, is_pem};
-use weir_rules::{CountBy, Hits, Overflow, RuleError, SyncMode, WindowLimit};
+use weir_auth::pem::{PEM_PREFIX, is_pem};
+use weir_rules::{CountBy, Hits, OverflowPolicy, RuleError, SyncMode, WindowLimit};
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::upstreams::upstream::Target;
-use crate::text::scalars::{Wrong, integer, invalid, shown, socket_addr, wrong};
+use crate::text::scalars::{BadValue, integer, invalid, shown, socket_addr, fail};
 
 /// Longest path of a route or target: far above any that a person writes.
 const PATH_BYTES_MAX: usize = 1024;
@@ -20,10 +20,10 @@ const PATH_BYTES_MAX: usize = 1024;
 const RULE_TEXT_BYTES_MAX: usize = 256;
 
 /// Reads a limit over a window, such as `5/minute` or `100/10s`.
-pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, Wrong> {
-    let limit: WindowLimit = rule_text(text)?;
+pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, BadValue> {
+    let limit: WindowLimit = parse_rule(text)?;
     if !limit.is_window() {
-        return wrong(
+        return fail(
             format!("`{}` is not allowed here", shown(text)),
             "use HITS/PERIOD, such as `5/minute`",
         );
@@ -32,51 +32,51 @@ pub(crate) fn window_limit(text: &str) -> Result<WindowLimit, Wrong> {
 }
 
 /// Reads what a rule counts by.
-pub(crate) fn count_by(text: &str) -> Result<CountBy, Wrong> {
-    rule_text(text)
+pub(crate) fn count_by(text: &str) -> Result<CountBy, BadValue> {
+    parse_rule(text)
 }
 
 /// The rule's own readers name the nearest valid word themselves.
-pub(crate) fn rule_text<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, Wrong> {
+pub(crate) fn parse_rule<T: FromStr<Err = RuleError>>(text: &str) -> Result<T, BadValue> {
     if text.len() > RULE_TEXT_BYTES_MAX || text.chars().any(char::is_control) {
-        return wrong(
+        return fail(
             format!("`{}` is too long or contains control characters", shown(text)),
             "",
         );
     }
-    text.parse().or_else(|RuleError(problem)| wrong(problem, ""))
+    text.parse().or_else(|RuleError(problem)| fail(problem, ""))
 }
 
 /// Reads the hits of a request.
-pub(crate) fn hits(text: &str) -> Result<Hits, Wrong> {
+pub(crate) fn hits(text: &str) -> Result<Hits, BadValue> {
     let hits = integer(1..=Hits::MAX)(text)?;
     Ok(Hits::try_new(hits).expect("the range is that of hits"))
 }
 
 /// Reads a server: `http://HOST[:PORT][/PATH]`, or the same with `https`.
-pub(crate) fn target(text: &str) -> Result<Target, Wrong> {
+pub(crate) fn target(text: &str) -> Result<Target, BadValue> {
     const FORM: &str = "use http://HOST:PORT or http://HOST:PORT/PATH";
     let problem = || format!("invalid server URL `{}`", shown(&without_secrets(text)));
     if !text.contains("://") {
         let guess = format!("http://{text}");
         return match target(&guess) {
-            Ok(_) => wrong(problem(), format!("use `{guess}`")),
-            Err(_) => wrong(problem(), FORM),
+            Ok(_) => fail(problem(), format!("use `{guess}`")),
+            Err(_) => fail(problem(), FORM),
         };
     }
     let Ok(uri) = text.parse::<Uri>() else {
-        return wrong(problem(), FORM);
+        return fail(problem(), FORM);
     };
     let tls = uri.scheme() == Some(&Scheme::HTTPS);
     let authority = uri.authority().map_or("", |authority| authority.as_str());
     if authority.contains('@') {
-        return wrong(
+        return fail(
             problem(),
             "remove the credentials from the URL and send them with the route's `request_headers`",
         );
     }
     if (!tls && uri.scheme() != Some(&Scheme::HTTP)) || uri.query().is_some() {
-        return wrong(problem(), FORM);
+        return fail(problem(), FORM);
     }
     let host = uri.host().unwrap_or("");
     let host = host
@@ -89,9 +89,9 @@ pub(crate) fn target(text: &str) -> Result<Target, Wrong> {
         _ => 80,
     };
     if port == 0 || !(is_host_name(host) || host.parse::<Ipv6Addr>().is_ok()) {
-        return wrong(problem(), FORM);
+        return fail(problem(), FORM);
     }
-    plain_path(uri.path()).or_else(|why| wrong(why, FORM))?;
+    plain_path(uri.path()).or_else(|why| fail(why, FORM))?;
     let base_path = Some(uri.path()).filter(|path| *path != "/").unwrap_or_default();
     Ok(Target {
         tls,
@@ -104,26 +104,26 @@ pub(crate) fn target(text: &str) -> Result<Target, Wrong> {
 }
 
 /// How a target that is a service begins.
-const SERVICE: &str = "service:";
+const SERVICE_PREFIX: &str = "service:";
 
 /// The longest path of a Unix socket (`sun_path` in unix(7)).
 const SOCKET_PATH_BYTES_MAX: usize = 107;
 
 /// Reads a server as [`target`] does. Kubernetes resources, which set `has_services`, can also have `service:NAMESPACE/NAME:PORT`.
 /// Only other sources can have `unix:PATH`, because a tenant must not reach the sockets of the node.
-pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, Wrong> {
-    move |text| match text.strip_prefix(SERVICE) {
-        None if text.starts_with(Target::UNIX) && !has_services => unix_target(text),
+pub(crate) fn target_or_service(has_services: bool) -> impl Fn(&str) -> Result<Target, BadValue> {
+    move |text| match text.strip_prefix(SERVICE_PREFIX) {
+        None if text.starts_with(Target::UNIX_PREFIX) && !has_services => unix_target(text),
         None => target(text),
-        Some(_) if !has_services => wrong(
+        Some(_) if !has_services => fail(
             format!("target `{}` is only allowed in Kubernetes resources", shown(text)),
             "use http://HOST:PORT with the DNS name of the Service",
         ),
-        Some(place) => service_target(text, place),
+        Some(reference) => service_target(text, reference),
     }
 }
 
-fn unix_target(text: &str) -> Result<Target, Wrong> {
+fn unix_target(text: &str) -> Result<Target, BadValue> {
     let target = Target {
         service: Some(text.to_owned()),
         ..target("http://localhost")?
@@ -139,13 +139,13 @@ fn unix_target(text: &str) -> Result<Target, Wrong> {
     )
 }
 
-fn service_target(text: &str, place: &str) -> Result<Target, Wrong> {
+fn service_target(text: &str, reference: &str) -> Result<Target, BadValue> {
     // As Kubernetes names objects (RFC 1123 §2.1).
     let is_label = |label: &str| {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
         (1..=63).contains(&label.len()) && label.bytes().all(allowed)
     };
-    let parts = place.split_once('/').and_then(|(namespace, rest)| {
+    let parts = reference.split_once('/').and_then(|(namespace, rest)| {
         let (name, port) = rest.split_once(':')?;
         let port = port.parse::<u16>().ok().filter(|port| *port != 0)?;
         (is_label(namespace) && is_label(name)).then_some((namespace, name, port))
@@ -159,7 +159,7 @@ fn service_target(text: &str, place: &str) -> Result<Target, Wrong> {
         port,
         base_path: String::new(),
         weight: 1,
-        service: Some(format!("{SERVICE}{namespace}/{name}:{port}")),
+        service: Some(format!("{SERVICE_PREFIX}{namespace}/{name}:{port}")),
     })
 }
 
@@ -179,13 +179,13 @@ fn without_secrets(url: &str) -> String {
 }
 
 /// Reads the path, and query, of a request that Weir makes itself.
-pub(crate) fn request_path(text: &str) -> Result<String, Wrong> {
+pub(crate) fn request_path(text: &str) -> Result<String, BadValue> {
     let (bare, query) = text.split_once('?').unwrap_or((text, ""));
     let plain = plain_path(bare).is_ok() && query.bytes().all(|b| b.is_ascii_graphic() && b != b'#');
     if plain && text.len() <= PATH_BYTES_MAX {
         Ok(text.to_owned())
     } else {
-        wrong(
+        fail(
             format!("invalid path `{}`", shown(&without_secrets(text))),
             "use an absolute path, such as `/healthz`",
         )
@@ -193,7 +193,7 @@ pub(crate) fn request_path(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads a host name or address without a port.
-pub(crate) fn server_name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn server_name(text: &str) -> Result<String, BadValue> {
     if is_host_name(text) || text.parse::<IpAddr>().is_ok() {
         Ok(text.to_owned())
     } else {
@@ -202,9 +202,9 @@ pub(crate) fn server_name(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads a sync mode.
-pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, Wrong> {
+pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, BadValue> {
     text.parse::<SyncMode>().or_else(|error| {
-        wrong(
+        fail(
             error.to_string(),
             did_you_mean(text, ["local", "gossip", "bounded"]),
         )
@@ -212,17 +212,17 @@ pub(crate) fn sync_mode(text: &str) -> Result<SyncMode, Wrong> {
 }
 
 /// Reads what becomes of requests that find no room to count in.
-pub(crate) fn overflow(text: &str) -> Result<Overflow, Wrong> {
-    text.parse::<Overflow>()
-        .or_else(|error| wrong(error.to_string(), did_you_mean(text, ["deny", "allow"])))
+pub(crate) fn overflow(text: &str) -> Result<OverflowPolicy, BadValue> {
+    text.parse::<OverflowPolicy>()
+        .or_else(|error| fail(error.to_string(), did_you_mean(text, ["deny", "allow"])))
 }
 
 /// Reads a cluster id.
-pub(crate) fn cluster_id(text: &str) -> Result<String, Wrong> {
+pub(crate) fn cluster_id(text: &str) -> Result<String, BadValue> {
     if (1..=64).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
-        wrong(
+        fail(
             "the cluster ID must be 1 to 64 bytes without control characters",
             "",
         )
@@ -230,10 +230,10 @@ pub(crate) fn cluster_id(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads an address that a peer can send to.
-pub(crate) fn reachable(text: &str) -> Result<SocketAddr, Wrong> {
+pub(crate) fn peer_addr(text: &str) -> Result<SocketAddr, BadValue> {
     let address = socket_addr(text)?;
     if address.ip().is_unspecified() || address.port() == 0 {
-        return wrong(
+        return fail(
             format!("`{address}` is not reachable by peers"),
             "use a specific IP address and a non-zero port",
         );
@@ -242,48 +242,48 @@ pub(crate) fn reachable(text: &str) -> Result<SocketAddr, Wrong> {
 }
 
 /// Reads the `HOST:PORT` of a node to join through.
-pub(crate) fn seed(text: &str) -> Result<String, Wrong> {
+pub(crate) fn seed(text: &str) -> Result<String, BadValue> {
     let remedy = "use HOST:PORT, such as `10.0.0.2:7946` or `weir-0.weir:7946`";
     let problem = || format!("invalid seed address `{}`", shown(text));
     let Some((host, port)) = text.rsplit_once(':') else {
-        return wrong(problem(), remedy);
+        return fail(problem(), remedy);
     };
     let port_fits = port.parse::<u16>().is_ok_and(|port| port != 0) && !port.starts_with('+');
     if port_fits && (text.parse::<SocketAddr>().is_ok() || is_host_name(host)) {
         Ok(text.to_owned())
     } else {
-        wrong(problem(), remedy)
+        fail(problem(), remedy)
     }
 }
 
 /// Reads the `NAME:PORT` behind which DNS lists nodes.
-pub(crate) fn service(text: &str) -> Result<String, Wrong> {
+pub(crate) fn discovery_name(text: &str) -> Result<String, BadValue> {
     let remedy = "use NAME:PORT, such as `weir-peers:7946`";
     if text.parse::<SocketAddr>().is_ok() {
         let problem = format!("expected a DNS name, found IP address `{}`", shown(text));
-        return wrong(problem, "move it to `cluster.seeds` (--seed)");
+        return fail(problem, "move it to `cluster.seeds` (--seed)");
     }
     seed(text).or_else(|_| invalid("DNS name and port", text, remedy))
 }
 
 /// Reads the name of a file.
-pub(crate) fn path(text: &str) -> Result<PathBuf, Wrong> {
+pub(crate) fn path(text: &str) -> Result<PathBuf, BadValue> {
     if text.is_empty() || text.contains('\0') {
-        return wrong("invalid file path", "");
+        return fail("invalid file path", "");
     }
     Ok(PathBuf::from(text))
 }
 
 /// Reads a secret of several lines, such as a keyring.
-pub(crate) fn secret_text(text: &str) -> Result<String, Wrong> {
+pub(crate) fn multiline_secret(text: &str) -> Result<String, BadValue> {
     if text.trim().is_empty() || text.len() > 4096 {
-        return wrong("the secret is empty or too long", "");
+        return fail("the secret is empty or too long", "");
     }
     Ok(text.to_owned())
 }
 
 /// Reads a network, or one address as the network of itself.
-pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, Wrong> {
+pub(crate) fn network(text: &str) -> Result<ipnet::IpNet, BadValue> {
     let address = text.parse::<IpAddr>().map(ipnet::IpNet::from);
     let network = address.or_else(|_| text.parse());
     network
@@ -306,7 +306,7 @@ fn canonical(network: ipnet::IpNet) -> ipnet::IpNet {
 
 /// Reads a `tracing` filter. The crate takes a misspelt level for the name of a target, so a lone word
 /// near a level is refused.
-pub(crate) fn log_filter(text: &str) -> Result<String, Wrong> {
+pub(crate) fn log_filter(text: &str) -> Result<String, BadValue> {
     const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
     // As a target name, any of these would turn all logging off.
     const OTHER_LEVELS: [&str; 9] = [
@@ -324,11 +324,11 @@ pub(crate) fn log_filter(text: &str) -> Result<String, Wrong> {
         let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
         if OTHER_LEVELS.contains(&level.to_lowercase().as_str()) {
             let remedy = "use `error`, `warn`, `info`, `debug` or `off`";
-            return wrong(format!("unknown log level `{level}`"), remedy);
+            return fail(format!("unknown log level `{level}`"), remedy);
         }
         let remedy = did_you_mean(level, LEVELS);
         if !LEVELS.contains(&level.to_lowercase().as_str()) && !remedy.is_empty() {
-            return wrong(format!("unknown log level `{}`", shown(level)), remedy);
+            return fail(format!("unknown log level `{}`", shown(level)), remedy);
         }
     }
     #[cfg(feature = "gateway")]
@@ -383,13 +383,13 @@ pub(crate) fn plain_path(text: &str) -> Result<String, String> {
 const PEM_BYTES_MAX: usize = 1 << 20;
 
 /// Reads the name of a file, or PEM, which no message repeats.
-pub(crate) fn pem(text: &str) -> Result<PathBuf, Wrong> {
+pub(crate) fn pem(text: &str) -> Result<PathBuf, BadValue> {
     if is_pem(text) {
         if text.len() > PEM_BYTES_MAX {
-            return wrong("inline PEM exceeds 1 MiB", "remove unneeded certificates");
+            return fail("inline PEM exceeds 1 MiB", "remove unneeded certificates");
         }
         if !text.trim().contains('\n') {
-            return wrong(
+            return fail(
                 "inline PEM has no line breaks",
                 "use a YAML block scalar (`|`) to preserve them",
             );
@@ -398,9 +398,9 @@ pub(crate) fn pem(text: &str) -> Result<PathBuf, Wrong> {
     }
     // No file has such a name, and a slip in a key is no reason to show it.
     if text.contains(['\n', '\r']) || text.contains("--BEGIN") || text.contains("KEY--") {
-        return wrong(
+        return fail(
             "expected a file path or inline PEM",
-            format!("inline PEM must start with `{BEGIN}`"),
+            format!("inline PEM must start with `{PEM_PREFIX}`"),
         );
     }
     path(text)

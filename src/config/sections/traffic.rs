@@ -4,17 +4,17 @@ use std::collections::HashSet;
 
 use http::{HeaderValue, StatusCode};
 use weir_auth::Consumer;
-use weir_rules::{SyncMode, Who};
+use weir_rules::{SyncMode, Selector};
 
 use super::consumers::consumer;
-use super::names::{Names, unique_name};
+use super::names::{NameRegistry, unique_name};
 use super::routes;
-use super::routes::reader::AllRoutes;
+use super::routes::reader::RouteDefaults;
 use super::routes::settings::{IDLE_TIMEOUT, QUOTA};
 use super::rules::{self, rule};
 use super::server::{dns, listeners};
 use super::upstreams::timeouts::{UpstreamTimeouts, override_defaults};
-use crate::diagnostics::error::{Origin, Report};
+use crate::diagnostics::error::{Origin, ErrorCollector};
 use crate::maxima;
 use crate::model::extensions::Extensions;
 use crate::model::replication::BoundedConfig;
@@ -22,16 +22,16 @@ use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::route::{FixedResponse, RouteAction, RouteConfig, RoutingConfig};
 use crate::model::rules::definition::RuleDefinition;
 use crate::model::server::DnsConfig;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::upstream::UpstreamConfig;
-use crate::schema::section_reader::{Found, Section};
+use crate::schema::section_reader::{Spanned, Section};
 
 /// What requests meet on their way.
-pub(crate) struct Traffic {
+pub(crate) struct TrafficConfig {
     pub(crate) consumer_groups: Vec<String>,
     pub(crate) consumers: Vec<Consumer>,
-    pub(crate) exempt: Vec<Who>,
-    pub(crate) deny: Vec<Who>,
+    pub(crate) exempt: Vec<Selector>,
+    pub(crate) deny: Vec<Selector>,
     pub(crate) rules: Vec<RuleDefinition>,
     pub(crate) dns: DnsConfig,
     pub(crate) upstreams: Vec<UpstreamConfig>,
@@ -44,13 +44,13 @@ pub(crate) struct Traffic {
 /// the mode unless they say otherwise. `names` has those of the listeners. Nothing need be forwarded if the node has other work.
 pub(crate) fn read(
     root: &mut Section<'_>,
-    mut names: Names,
+    mut names: NameRegistry,
     modes: (SyncMode, &BoundedConfig),
-    everywhere: rules::selectors::Everywhere,
-    may_forward_nothing: bool,
-    surroundings: &Surroundings,
-    report: &Report,
-) -> Traffic {
+    global: rules::selectors::GlobalSelectors,
+    allows_no_routes: bool,
+    surroundings: &HostInfo,
+    report: &ErrorCollector,
+) -> TrafficConfig {
     let (consumer_groups, consumers) = consumer::read(root, &mut names, report);
     let dns = dns::read(root);
     dns.check(&root.at, report);
@@ -58,18 +58,18 @@ pub(crate) fn read(
     let all_routes = routes::reader::all_routes(root, &mut names, routing, report);
     let upstream_sections = root.sections_up_to("upstreams", maxima::UPSTREAMS);
     let route_sections = root.sections_up_to("routes", maxima::ROUTES);
-    let (upstreams_written, routes_written) = (upstream_sections.len(), route_sections.len());
+    let (upstream_count, route_count) = (upstream_sections.len(), route_sections.len());
     let upstreams: Vec<_> = upstream_sections
         .filter_map(|section| upstream(section, &mut names, surroundings, report))
         .collect();
-    let mut routes = Vec::with_capacity(routes_written);
+    let mut routes = Vec::with_capacity(route_count);
     for section in route_sections {
         let route = route(section, &mut names, (routing, &all_routes), report);
         // The lists of a clone have no spare capacity.
         routes.extend(route.iter().cloned());
     }
-    let at = root.at_of("routes");
-    if routes_written + upstreams_written == 0 && names.is_forward_auth_only {
+    let at = root.locate("routes");
+    if route_count + upstream_count == 0 && names.is_forward_auth_only {
         routes.push(RouteConfig {
             action: RouteAction::Respond(FixedResponse {
                 status: StatusCode::OK,
@@ -79,21 +79,21 @@ pub(crate) fn read(
             ..RouteConfig::catch_all("", &all_routes)
         });
         names.routes.insert("default".to_owned(), at.clone());
-    } else if routes_written == 0 && !(upstreams_written == 0 && may_forward_nothing) {
+    } else if route_count == 0 && !(upstream_count == 0 && allows_no_routes) {
         root.require_elements(
             "upstreams",
             "add an upstream to the file, or pass --upstream http://HOST:PORT",
         );
-        if upstreams_written > 1 {
-            let problem = format!("{upstreams_written} upstreams are defined, but no route selects one");
-            report.wrong(&at, problem, "add at least one route");
+        if upstream_count > 1 {
+            let problem = format!("{upstream_count} upstreams are defined, but no route selects one");
+            report.error(&at, problem, "add at least one route");
         }
         let is_in_file = |key| {
             root.peek(key)
                 .is_some_and(|node| matches!(node.origin, Origin::File { .. }))
         };
         // With --upstream, the file is not expected to have routes.
-        if upstreams_written == 1 && is_in_file("upstreams") && is_in_file("routes") {
+        if upstream_count == 1 && is_in_file("upstreams") && is_in_file("routes") {
             let remedy = "add a route, or remove the key to forward all requests to the only upstream";
             root.reject_empty("routes", remedy);
         }
@@ -101,27 +101,27 @@ pub(crate) fn read(
         routes.extend(only.map(|upstream| RouteConfig::catch_all(&upstream.name, &all_routes)));
         names.routes.insert("default".to_owned(), at.clone());
     }
-    let written: Vec<_> = root
+    let rules: Vec<_> = root
         .sections_up_to("rules", maxima::RULES)
         .flat_map(|section| rule::read(section, &mut names, modes, report))
         .collect();
-    names.want_all(everywhere.exempt.iter().chain(&everywhere.deny));
-    rules::reachability::check_reach(
-        &written,
+    names.add_refs(global.exempt.iter().chain(&global.deny));
+    rules::reachability::check_reachable(
+        &rules,
         (&routes, &names.extensions),
-        &everywhere,
+        &global,
         root.is_section("ratelimit"),
         report,
     );
     routes::conflicts::report_ambiguous(&routes, &at, |name| names.routes.get(name), report);
     names.report_unknown(report);
-    let values = |named: Vec<Found<Who>>| named.into_iter().map(|found| found.value).collect();
-    Traffic {
+    let values = |named: Vec<Spanned<Selector>>| named.into_iter().map(|found| found.value).collect();
+    TrafficConfig {
         consumer_groups,
         consumers,
-        exempt: values(everywhere.exempt),
-        deny: values(everywhere.deny),
-        rules: written.into_iter().map(|one| one.rule).collect(),
+        exempt: values(global.exempt),
+        deny: values(global.deny),
+        rules: rules.into_iter().map(|one| one.rule).collect(),
         dns,
         upstreams,
         routing,
@@ -132,9 +132,9 @@ pub(crate) fn read(
 
 pub(super) fn upstream(
     mut section: Section<'_>,
-    names: &mut Names,
-    surroundings: &Surroundings,
-    report: &Report,
+    names: &mut NameRegistry,
+    surroundings: &HostInfo,
+    report: &ErrorCollector,
 ) -> Option<UpstreamConfig> {
     let name = unique_name(&mut section, &mut names.upstreams, report);
     let timeouts = UpstreamTimeouts::read(&mut section);
@@ -146,15 +146,15 @@ pub(super) fn upstream(
 
 pub(super) fn route(
     mut section: Section<'_>,
-    names: &mut Names,
-    common: (RoutingConfig, &AllRoutes),
-    report: &Report,
+    names: &mut NameRegistry,
+    common: (RoutingConfig, &RouteDefaults),
+    report: &ErrorCollector,
 ) -> Option<RouteConfig> {
     let name = unique_name(&mut section, &mut names.routes, report);
-    let listeners = listeners_of(&mut section, names);
+    let listeners = route_listeners(&mut section, names);
     let auth =
         super::consumers::auth::auth(&mut section, names, report).unwrap_or_else(|| common.1.auth.clone());
-    let passthrough = section.at_of("tls_passthrough");
+    let passthrough = section.locate("tls_passthrough");
     if section.is_section("respond") && section.section("respond").read(&QUOTA) {
         names.extensions.quota_routes.extend(name.clone());
         let respond = section.section("respond");
@@ -166,13 +166,13 @@ pub(super) fn route(
         }
     }
     let idle = section.optional(&IDLE_TIMEOUT);
-    let llm = LlmConfig::read(&mut section, &mut names.upstreams_wanted, report);
+    let llm = LlmConfig::read(&mut section, &mut names.upstream_refs, report);
     let route = routes::reader::read(
         section,
         name,
         common,
         llm.as_ref(),
-        &mut names.upstreams_wanted,
+        &mut names.upstream_refs,
         report,
     );
     let mut route = RouteConfig {
@@ -185,7 +185,7 @@ pub(super) fn route(
     }
     routes::passthrough::check_passthrough(&route, &passthrough, report);
     if llm.is_some() && route.terms.tls_passthrough {
-        report.wrong(
+        report.error(
             &passthrough,
             "passthrough connections would bypass `llm`",
             "remove one of them",
@@ -199,12 +199,12 @@ pub(super) fn route(
 }
 
 /// The listeners that a route is for, each once; none for a route of every listener.
-fn listeners_of(section: &mut Section<'_>, names: &mut Names) -> Vec<String> {
+fn route_listeners(section: &mut Section<'_>, names: &mut NameRegistry) -> Vec<String> {
     section.reject_empty_list("listeners", "add at least one listener name, or remove the key");
     let found = section.values("listeners", listeners::listener_name);
     let mut listeners = found.map_or(Vec::new(), |list| list.value);
     let mut seen = HashSet::new();
     listeners.retain(|found| seen.insert(found.value.clone()));
-    names.listeners_wanted.extend(listeners.iter().cloned());
+    names.listener_refs.extend(listeners.iter().cloned());
     listeners.into_iter().map(|found| found.value).collect()
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use weir_rules::{Overflow, SyncMode};
+use weir_rules::{OverflowPolicy, SyncMode};
 
 use super::{errors, with_base};
-use crate::{Config, WithoutShare};
+use crate::{Config, NoSharePolicy};
 
 fn load(text: &str) -> Config {
     Config::from_yaml("w.yaml", &with_base(text)).unwrap()
@@ -29,13 +29,13 @@ fn a_full_section_becomes_the_values_it_says_and_reads_back() {
         (3, Some(Duration::from_secs(3600)))
     );
     assert!(bounded.strict_start && bounded.allow_long_windows && bounded.retire_on_restart);
-    assert_eq!(bounded.when_without_share, WithoutShare::Gossip);
+    assert_eq!(bounded.when_without_share, NoSharePolicy::Gossip);
     assert_eq!(
         (config.sync.mode, config.limits.overflow),
-        (SyncMode::Bounded, Overflow::Allow)
+        (SyncMode::Bounded, OverflowPolicy::Allow)
     );
     for config in [config, load("rules: [{name: a, windows: [5/day]}]")] {
-        let json = config.written().to_string();
+        let json = config.to_unredacted_json().to_string();
         assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
     }
 }
@@ -58,7 +58,7 @@ fn skew_is_a_second_at_most_and_the_roster_a_majority_unless_said_otherwise() {
 }
 
 #[test]
-fn what_the_mode_cannot_promise_is_refused_with_the_reason() {
+fn settings_that_bounded_mode_cannot_enforce_are_rejected() {
     let refused = "window 5/day is too long for bounded mode: a crashed node's tokens are lost until the window \
          ends; use windows of at most one hour, set `bounded.allow_long_windows: true`, or change the \
          rule's `mode`";
@@ -88,16 +88,16 @@ fn what_the_mode_cannot_promise_is_refused_with_the_reason() {
 fn a_mode_that_is_set_at_run_time_is_held_to_the_same_rules() {
     let own = "{name: b, mode: local, windows: 5/year}";
     let config = load(&format!("rules: [{{name: a, windows: [1/hour, 5/day]}}, {own}]"));
-    let objection = config.objection_to(SyncMode::Bounded).unwrap();
+    let objection = config.mode_conflict(SyncMode::Bounded).unwrap();
     assert!(
         objection.starts_with("rule `a`: window 5/day is too long for bounded mode"),
         "{objection}"
     );
-    assert_eq!(config.objection_to(SyncMode::Local), None);
+    assert_eq!(config.mode_conflict(SyncMode::Local), None);
     let short = load(&format!("rules: [{{name: a, windows: 1/hour}}, {own}]"));
-    assert_eq!(short.objection_to(SyncMode::Bounded), None);
+    assert_eq!(short.mode_conflict(SyncMode::Bounded), None);
     let allowed = "bounded: {allow_long_windows: true}\nrules: [{name: a, windows: 5/day}]";
-    assert_eq!(load(allowed).objection_to(SyncMode::Bounded), None);
+    assert_eq!(load(allowed).mode_conflict(SyncMode::Bounded), None);
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn the_json_and_the_digest_have_every_setting() {
         "overrides: [{name: pro, for: 'claim:plan=pro', windows: 30/day, counters: shared}], report: true",
     ] {
         let config = load(rule);
-        let json = config.written().to_string();
+        let json = config.to_unredacted_json().to_string();
         let read_back = Config::from_yaml("json", &json).unwrap();
         assert_eq!(
             (&read_back.limits, &read_back.extensions),

@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use weir_auth::{CredentialHash, CredentialKind};
-use weir_rules::{CountBy, Missing, Period, Who};
+use weir_rules::{CountBy, MissingPolicy, Period, Selector};
 
 use super::{errors, with_base};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 
 const COUNT_BY: &str = include_str!("../../../docs/examples/count-by.yaml");
 const CONSUMERS: &str = include_str!("../../../docs/examples/consumers.yaml");
@@ -23,7 +23,7 @@ fn read(text: &str) -> Config {
 fn the_examples_read_back_from_their_json_but_for_their_secrets() {
     for text in [COUNT_BY, ONE_OF] {
         let config = read(text);
-        assert_eq!(read(&config.written().to_string()), config);
+        assert_eq!(read(&config.to_unredacted_json().to_string()), config);
     }
     let shown = read(EXEMPTIONS).to_json().to_string();
     assert!(
@@ -39,7 +39,7 @@ fn the_examples_read_back_from_their_json_but_for_their_secrets() {
 }
 
 #[test]
-fn an_override_is_a_rule_that_says_the_same_for_some() {
+fn an_override_inherits_its_rule_for_selected_clients() {
     let config = read(CONSUMERS);
     let rules: Vec<_> = config
         .limits
@@ -49,11 +49,11 @@ fn an_override_is_a_rule_that_says_the_same_for_some() {
         .collect();
     assert_eq!(rules, ["plan/carol", "plan/paid", "plan", "per-key", "guests"]);
     let paid = &config.limits.rules[1];
-    assert_eq!(paid.rule.only, [Who::Group("paid".to_owned())]);
+    assert_eq!(paid.rule.only, [Selector::Group("paid".to_owned())]);
     assert_eq!(paid.overrides.as_deref(), Some("plan"));
     assert_eq!(
         (&paid.count_by, paid.missing),
-        (&CountBy::Consumer, Missing::Skip)
+        (&CountBy::Consumer, MissingPolicy::Skip)
     );
     assert_eq!(paid.set(), config.limits.rules[2].set());
     assert_ne!(paid.id(Period::Minute), config.limits.rules[2].id(Period::Minute));
@@ -71,7 +71,7 @@ fn an_override_is_a_rule_that_says_the_same_for_some() {
 }
 
 #[test]
-fn nodes_compare_whom_rules_concern() {
+fn nodes_compare_rule_selectors() {
     let base = "rules: [{name: a, for: 10.0.0.0/8, windows: 5/minute}]";
     let digest = |text: &str| read(&with_base(text)).digest();
     for other in [
@@ -264,7 +264,7 @@ fn a_file_of_consumers_adds_to_those_of_the_configuration() {
         let mut layer = Layer::from_yaml("w.yaml", &base)?;
         assert_eq!(layer.consumers_file().unwrap().to_str(), Some("more.yaml"));
         layer.add_consumers("more.yaml", text)?;
-        Config::resolve(layer, &Surroundings::default())
+        Config::resolve(layer, &HostInfo::default())
     };
     let many: String = (0..5000)
         .map(|number| format!("- {{name: c{number}}}\n"))

@@ -29,7 +29,7 @@ fn overrides_replace_the_limits_and_inherit_the_queue_and_the_ban() {
             "900/day, 10/second burst 50, 4 concurrent, queue 1000 for 1s, ban 31d after 20/minute",
         ]
     );
-    let json = config.written().to_string();
+    let json = config.to_unredacted_json().to_string();
     assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
 }
 
@@ -96,7 +96,7 @@ fn a_live_switch_to_bounded_mode_is_refused_for_buckets_and_concurrency_only() {
             false,
         ),
     ] {
-        let objection = load(&format!("  - {{name: a, {keys}}}")).objection_to(SyncMode::Bounded);
+        let objection = load(&format!("  - {{name: a, {keys}}}")).mode_conflict(SyncMode::Bounded);
         assert_eq!(objection.is_some(), is_refused, "{keys}: {objection:?}");
     }
 }
@@ -105,14 +105,14 @@ fn a_live_switch_to_bounded_mode_is_refused_for_buckets_and_concurrency_only() {
 fn a_live_change_can_set_any_kind_and_keeps_the_ban() {
     let config = load("  - {name: a, rate: 5/second, ban: {after: 9/day, for: 2h}}");
     let (rule, texts) = (&config.limits.rules[0], ["3 concurrent".to_owned()]);
-    let windows = config.check_windows_of(rule, &texts, SyncMode::Gossip).unwrap();
+    let windows = config.check_rule_windows(rule, &texts, SyncMode::Gossip).unwrap();
     let changed = Rule {
         windows,
         ..rule.rule.clone()
     };
     assert_eq!(limits(&changed), "3 concurrent, ban 2h after 9/day");
     let refusal = config
-        .check_windows_of(rule, &texts, SyncMode::Bounded)
+        .check_rule_windows(rule, &texts, SyncMode::Bounded)
         .unwrap_err();
     assert!(refusal.contains("bounded mode cannot"), "{refusal}");
 }

@@ -5,13 +5,13 @@ use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::model::listeners::{ClientAuth, TlsVersion};
 use crate::model::proxy::ClientIpHeader;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 use crate::{Config, PemSource};
 
-const PAIR: &str = "certificates: [{cert: c, key: k}]";
+const CERTIFICATES: &str = "certificates: [{cert: c, key: k}]";
 
 #[test]
-fn an_address_may_be_a_section_that_says_more() {
+fn a_listener_is_an_address_or_a_section() {
     let text = with_base(
         "listen:\n- 127.0.0.1:80\n- address: '[::1]:443'\n  name: secure\n  proxy_protocol: true\n  tls:\n    \
          certificates:\n    - {cert: a.pem, key: a.key}\n    - {cert: b.pem, key: b.key, hosts: ['*.B.test', c.test]}\n    \
@@ -44,11 +44,11 @@ fn an_address_may_be_a_section_that_says_more() {
         (24, 56)
     );
     assert_eq!(
-        Config::from_yaml("json", &config.written().to_string()).unwrap(),
+        Config::from_yaml("json", &config.to_unredacted_json().to_string()).unwrap(),
         config
     );
 
-    let alone = format!("listen: {{address: '127.0.0.1:443', tls: {{{PAIR}, client_ca: x}}}}");
+    let alone = format!("listen: {{address: '127.0.0.1:443', tls: {{{CERTIFICATES}, client_ca: x}}}}");
     let config = Config::from_yaml("w.yaml", &with_base(&alone)).unwrap();
     let tls = config.listen[0].tls.as_ref().unwrap();
     let auth = tls.client_auth.as_ref().unwrap();
@@ -128,18 +128,18 @@ fn each_wrong_listener_is_reported() {
              `example.com` or `*.example.com`",
         ),
         (
-            format!("listen: [{{address: '127.0.0.1:1', tls: {{{PAIR}, min_version: 1.1}}}}]"),
+            format!("listen: [{{address: '127.0.0.1:1', tls: {{{CERTIFICATES}, min_version: 1.1}}}}]"),
             "w.yaml:3:89: listen[0].tls.min_version: unsupported TLS version `1.1`; use `1.2` or `1.3`",
         ),
         (
             format!(
-                "listen: [{{address: '127.0.0.1:1', tls: {{{PAIR}, client_ca: x, client_auth: requird}}}}]"
+                "listen: [{{address: '127.0.0.1:1', tls: {{{CERTIFICATES}, client_ca: x, client_auth: requird}}}}]"
             ),
             "w.yaml:3:103: listen[0].tls.client_auth: invalid client authentication mode `requird`; did \
              you mean `required`?",
         ),
         (
-            format!("listen: [{{address: '127.0.0.1:1', tls: {{{PAIR}, client_auth: required}}}}]"),
+            format!("listen: [{{address: '127.0.0.1:1', tls: {{{CERTIFICATES}, client_auth: required}}}}]"),
             "w.yaml:3:89: listen[0].tls.client_auth: client certificates cannot be verified without \
              `client_ca`; set `client_ca` to a CA bundle",
         ),
@@ -163,7 +163,7 @@ fn each_wrong_listener_is_reported() {
 }
 
 #[test]
-fn pem_may_stand_in_the_file_and_is_shown_to_nobody() {
+fn inline_pem_is_accepted_and_redacted() {
     let text = "listen:\n  address: 127.0.0.1:1\n  tls:\n    certificates:\n    - cert: a.pem\n      key: |\n        \
                 -----BEGIN PRIVATE KEY-----\n        c2VjcmV0\n        -----END PRIVATE KEY-----\n";
     let config = Config::from_yaml("w.yaml", &with_base(text)).unwrap();
@@ -188,12 +188,12 @@ fn a_program_may_have_no_listener_yet_and_a_file_may_not() {
     let mut layer = Layer::default();
     layer.set_list(&["listen"], &Origin::Nowhere, &[]);
     let layer = layer.over(Layer::from_yaml("w.yaml", &with_base("")).unwrap());
-    let config = Config::resolve(layer, &Surroundings::default()).unwrap();
+    let config = Config::resolve(layer, &HostInfo::default()).unwrap();
     assert!(config.listen.is_empty());
 }
 
 #[test]
-fn routes_name_listeners_that_there_are_and_compete_only_where_they_meet() {
+fn routes_name_existing_listeners_and_conflict_only_on_shared_ones() {
     let text = |routes: &str| {
         let listen =
             "[127.0.0.1:1, {address: '127.0.0.1:2', name: inner}, {address: '127.0.0.1:3', name: outer}]";
@@ -207,7 +207,7 @@ fn routes_name_listeners_that_there_are_and_compete_only_where_they_meet() {
     );
     let read = read.unwrap_or_else(|errors| panic!("{errors}"));
     assert_eq!(read.routes[0].listeners, ["inner"]);
-    let again = Config::from_yaml("json", &read.written().to_string());
+    let again = Config::from_yaml("json", &read.to_unredacted_json().to_string());
     assert_eq!(again.unwrap(), read);
     for (first, second) in [
         (", listeners: inner", ""),
@@ -252,7 +252,7 @@ fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enf
         )
     };
     let plain = Config::from_yaml("w.yaml", &file("", "")).unwrap();
-    let mut written = plain.written();
+    let mut written = plain.to_unredacted_json();
     written["consumers"] = serde_json::json!([]);
     let again = Config::from_yaml("w.yaml", &written.to_string()).unwrap();
     assert_eq!(
@@ -278,7 +278,7 @@ fn forward_auth_needs_trusted_proxies_and_warns_of_each_limit_that_it_cannot_enf
         ("body_bytes_max: 9", "", Some("body_bytes_max")),
     ] {
         let layer = Layer::from_yaml("w.yaml", &file(route, rule)).unwrap();
-        let config = Config::resolve(layer.clone(), &Surroundings::default()).unwrap();
+        let config = Config::resolve(layer.clone(), &HostInfo::default()).unwrap();
         let mut warnings = config.warnings(&layer).into_iter().map(|it| it.problem);
         let warning = warnings.find(|it| it.starts_with("forward auth"));
         assert_eq!(

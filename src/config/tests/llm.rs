@@ -2,7 +2,7 @@
 
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 
 const HEAD: &str =
     "node_id: a\nupstreams: [{name: a, targets: ['http://a']}, {name: b, targets: ['http://b']}]\n";
@@ -12,7 +12,7 @@ fn load(route: &str, rule: &str) -> Result<(Config, String), String> {
     let text = format!("{HEAD}routes: [{{name: r, {route}}}]\nrules: [{{name: l, windows: 9/day, {rule}}}]");
     let layer = Layer::from_yaml("test", &text).unwrap();
     let config =
-        Config::resolve(layer.clone(), &Surroundings::default()).map_err(|errors| errors.to_string())?;
+        Config::resolve(layer.clone(), &HostInfo::default()).map_err(|errors| errors.to_string())?;
     let warnings = config.warnings(&layer).iter().map(ToString::to_string).collect();
     Ok((config, warnings))
 }
@@ -35,7 +35,7 @@ fn models_add_their_upstreams_to_the_route_and_survive_a_round_trip() {
             (upstreams, "")
         );
         assert_eq!(
-            Config::from_yaml("json", &config.written().to_string()).unwrap(),
+            Config::from_yaml("json", &config.to_unredacted_json().to_string()).unwrap(),
             config,
             "{route}"
         );

@@ -24,8 +24,8 @@ use crate::diagnostics::error::Origin;
 use crate::load::layer::Layer;
 use crate::model::config::Config;
 use crate::model::routes::route::{HostMatch, PathChange, PathMatch, RouteAction};
-use crate::model::surroundings::Surroundings;
-use crate::operations::cluster_digest::has_other_identities;
+use crate::model::surroundings::HostInfo;
+use crate::operations::cluster_digest::identity_keys_differ;
 
 pub(super) use self::secrets::load_with_secret;
 
@@ -66,8 +66,8 @@ fn with_base(text: &str) -> String {
     format!("{BASE}{text}")
 }
 
-fn in_kubernetes() -> Surroundings {
-    Surroundings {
+fn in_kubernetes() -> HostInfo {
+    HostInfo {
         pod_name: Some("weir-0".to_owned()),
         pod_ip: Some("10.0.0.1".parse().unwrap()),
         host_name: Some("node7".to_owned()),
@@ -93,7 +93,7 @@ fn an_alias_stands_for_its_value() {
 }
 
 #[test]
-fn a_section_takes_over_the_keys_of_others_that_it_does_not_say_itself() {
+fn merge_keys_fill_in_missing_settings() {
     let text = with_base(
         "rules:\n- &a {name: a, windows: 5/minute, by: header:x-a}\n- &b {name: b, windows: 9/hour, mode: local}\n\
          - {<<: *a, name: c, mode: gossip}\n- {name: d, by: ip, <<: [*b, *a]}\n",
@@ -117,7 +117,7 @@ fn the_examples_load_and_read_back_from_their_json() {
     for (name, text) in examples() {
         let layer = Layer::from_yaml(&name, &text).unwrap();
         let config = Config::resolve(layer, &in_kubernetes()).unwrap_or_else(|errors| panic!("{errors}"));
-        let json = config.written().to_string();
+        let json = config.to_unredacted_json().to_string();
         // Without the hashes of its consumers it is another one.
         if !json.contains("(redacted)") {
             assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
@@ -173,7 +173,7 @@ fn hosts_targets_and_prefixes_are_normalised() {
 }
 
 #[test]
-fn the_surroundings_fill_what_nobody_says() {
+fn the_environment_provides_defaults() {
     let layer = || Layer::from_yaml("w.yaml", THREE_NODES).unwrap();
     let config = Config::resolve(layer(), &in_kubernetes()).unwrap();
     assert_eq!((config.node_id.as_str(), config.proxy.workers), ("weir-0", 4));
@@ -188,9 +188,9 @@ fn the_surroundings_fill_what_nobody_says() {
     let config = Config::resolve(named.over(layer()), &in_kubernetes()).unwrap();
     assert_eq!(config.node_id.as_str(), "b");
     assert_eq!(config.cluster.advertise, Some("10.0.0.9:1".parse().unwrap()));
-    let host = Surroundings {
+    let host = HostInfo {
         host_name: Some("né".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let error = Config::resolve(
         Layer::from_yaml("w.yaml", &MINIMAL.replace("node_id: a", "")).unwrap(),
@@ -231,7 +231,7 @@ fn nodes_agree_on_digest_and_identity_key_exactly_when_they_should() {
         assert_ne!(base.digest(), digest, "{other}");
         let counts_apart = other.contains("secret") || other.contains("id: other");
         assert_eq!(
-            has_other_identities(&base.digest(), &digest),
+            identity_keys_differ(&base.digest(), &digest),
             counts_apart,
             "{other}"
         );
@@ -295,6 +295,6 @@ proptest! {
         layer.set(paths[key], Origin::Variable("X".into()), &value);
         layer.set_upstream(Origin::Variable("X".into()), std::slice::from_ref(&value));
         layer.set_rule((Origin::Variable("X".into()), std::slice::from_ref(&value)), Some((Origin::Variable("X".into()), &value)));
-        let _ = Config::resolve(layer, &Surroundings::default());
+        let _ = Config::resolve(layer, &HostInfo::default());
     }
 }

@@ -1,7 +1,7 @@
 //! What rules do in their own way: that it reads back, and what is refused.
 
 use http::{HeaderMap, Method, StatusCode};
-use weir_rules::{Algorithm, HeaderStyle, Overflow, SyncMode, WithoutShare};
+use weir_rules::{Algorithm, HeaderStyle, OverflowPolicy, SyncMode, NoSharePolicy};
 
 use super::{errors, with_base};
 use crate::Config;
@@ -33,8 +33,8 @@ fn every_option_becomes_the_value_it_says_and_reads_back() {
         (options.algorithm, options.shadow, options.headers),
         (Algorithm::Sliding, true, Some(HeaderStyle::None))
     );
-    assert_eq!(options.fails.overflow, Some(Overflow::Allow));
-    assert_eq!(options.fails.without_share, Some(WithoutShare::Gossip));
+    assert_eq!(options.fails.overflow, Some(OverflowPolicy::Allow));
+    assert_eq!(options.fails.without_share, Some(NoSharePolicy::Gossip));
     let hits =
         [Method::GET, Method::POST, Method::PUT].map(|method| rule.hits_of(&method, &HeaderMap::new()).get());
     assert_eq!(hits, [1, 5, 2]);
@@ -44,7 +44,7 @@ fn every_option_becomes_the_value_it_says_and_reads_back() {
     );
     let others = EXAMPLES.map(|text| Config::from_yaml("example", text).unwrap());
     for config in others.into_iter().chain([config]) {
-        let json = config.written().to_string();
+        let json = config.to_unredacted_json().to_string();
         assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
     }
 }
@@ -80,7 +80,7 @@ fn what_a_mode_cannot_promise_is_refused_with_the_reason() {
         ));
         let objection = Config::from_yaml("w.yaml", &text)
             .unwrap()
-            .objection_to(SyncMode::Bounded);
+            .mode_conflict(SyncMode::Bounded);
         assert_eq!(
             objection.is_some_and(|why| why.starts_with("rule `a`: bounded mode allocates tokens")),
             is_refused
@@ -189,11 +189,11 @@ fn billing_periods_read_back_and_are_validated_like_other_windows() {
          overrides: [{name: b, for: private, windows: 9/month-from-31@Europe/Berlin}]",
     );
     let config = Config::from_yaml("w.yaml", &text).unwrap();
-    let json = config.written();
+    let json = config.to_unredacted_json();
     assert_eq!(json["rules"][0]["windows"][0], "5/day@Asia/Tokyo");
     let again = Config::from_yaml("w.yaml", &json.to_string()).unwrap();
     assert_eq!(again.limits.rules, config.limits.rules);
-    let objection = config.objection_to(SyncMode::Bounded).unwrap();
+    let objection = config.mode_conflict(SyncMode::Bounded).unwrap();
     assert!(objection.contains("too long for bounded mode"), "{objection}");
     for (keys, expected) in [
         (

@@ -43,7 +43,7 @@ fn each_limit_becomes_a_rule_that_is_named_by_its_place() {
     let descriptors = &config.ratelimit.domains[0].descriptors;
     assert_eq!(descriptors[1].limit, DescriptorLimit::Unlimited);
     assert_eq!(descriptors[2].limit, DescriptorLimit::None);
-    let json = config.written().to_string();
+    let json = config.to_unredacted_json().to_string();
     assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
 }
 
@@ -56,7 +56,7 @@ fn descriptor_options_survive_a_round_trip() {
     let options = &config.ratelimit.domains[0].descriptors[0].options;
     assert!(options.share_threshold && options.quota_mode);
     assert_eq!(options.replaces, ["other"]);
-    let json = config.written().to_string();
+    let json = config.to_unredacted_json().to_string();
     assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
 }
 

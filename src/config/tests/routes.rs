@@ -5,7 +5,7 @@ use crate::Config;
 use crate::request::path::EscapedSlashes;
 
 /// What is said of `settings` of a route that leads to the upstream.
-fn wrong(settings: &str) -> Vec<String> {
+fn route_errors(settings: &str) -> Vec<String> {
     errors(&with_base(&format!(
         "routes: [{{name: r, upstream: app, {settings}}}]"
     )))
@@ -220,7 +220,7 @@ fn each_wrong_part_of_a_route_is_reported_with_its_remedy() {
              multiple values",
         ),
     ] {
-        assert_eq!(wrong(settings), [expected], "{settings}");
+        assert_eq!(route_errors(settings), [expected], "{settings}");
     }
 }
 
@@ -430,7 +430,7 @@ fn each_wrong_part_of_a_shared_route_is_reported_with_its_remedy() {
             "w.yaml:3:43: routes[0].mirror: unknown upstream `nobody`; add it under `upstreams`",
         ),
     ] {
-        assert_eq!(wrong(settings), [expected], "{settings}");
+        assert_eq!(route_errors(settings), [expected], "{settings}");
     }
     assert_eq!(
         errors(&with_base(
@@ -462,7 +462,7 @@ fn a_shared_route_reads_back_from_json_and_one_upstream_alone_shares_with_nobody
         [None, Some("app"), None, Some("app")]
     );
     assert_eq!(config.routes[0].upstreams().count(), 2);
-    let json = config.written().to_string();
+    let json = config.to_unredacted_json().to_string();
     assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
 }
 

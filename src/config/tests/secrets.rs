@@ -9,7 +9,7 @@ use crate::document::Item;
 use crate::load::layer::Layer;
 use crate::load::secrets::SecretSources;
 use crate::model::config::Config;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 
 /// Loads `text`, where the variable `S` and the file `s` hold `secret`.
 pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
@@ -24,7 +24,7 @@ pub(crate) fn load_with_secret(text: &str, secret: Option<&[u8]>) -> Result<(Con
         },
     };
     layer.expand_secrets(&["w.yaml"], sources, |_| false);
-    Ok((Config::resolve(layer.clone(), &Surroundings::default())?, layer))
+    Ok((Config::resolve(layer.clone(), &HostInfo::default())?, layer))
 }
 
 /// Returns the value of a request header written as `value`, and the number of warnings.
@@ -33,7 +33,7 @@ fn header(value: &str) -> (String, usize) {
         "all_routes: {{request_headers: {{set: {{x-a: '{value}'}}}}}}"
     ));
     let (config, layer) = load_with_secret(&text, Some(b"\xef\xbb\xbfhush${S}\r\n")).unwrap();
-    let value = &config.written()["routes"][0]["request_headers"]["set"]["x-a"];
+    let value = &config.to_unredacted_json()["routes"][0]["request_headers"]["set"]["x-a"];
     (value.as_str().unwrap().to_owned(), config.warnings(&layer).len())
 }
 

@@ -7,7 +7,7 @@ use http::StatusCode;
 use super::{UPSTREAMS, errors};
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::load_balancing::{Balance, HashBy};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
 
@@ -85,7 +85,7 @@ fn https_has_its_own_port_and_settings_and_reads_back_from_json() {
         .iter()
         .map(|target| (target.port, target.tls));
     assert_eq!(ports.collect::<Vec<_>>(), [(443, true), (8443, true)]);
-    let json = config.written().to_string();
+    let json = config.to_unredacted_json().to_string();
     assert_eq!(Config::from_yaml("json", &json).unwrap(), config, "{json}");
 }
 
@@ -180,7 +180,7 @@ fn each_wrong_setting_of_an_upstream_is_reported_with_its_remedy() {
 }
 
 #[test]
-fn a_service_is_a_target_only_where_somebody_says_its_addresses() {
+fn service_targets_are_allowed_only_in_kubernetes_resources() {
     let text = |target: &str| format!("node_id: a\nupstreams: [{{name: u, targets: '{target}'}}]\n");
     assert_eq!(
         errors(&text("service:shop/cart:80")),
@@ -189,9 +189,9 @@ fn a_service_is_a_target_only_where_somebody_says_its_addresses() {
              Kubernetes resources; use http://HOST:PORT with the DNS name of the Service"
         ]
     );
-    let here = Surroundings {
+    let here = HostInfo {
         services: true,
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let read = |text: &str| Config::resolve(Layer::from_yaml("w.yaml", text).unwrap(), &here);
     let config = read(&text("service:7/cart:80")).unwrap();
@@ -225,9 +225,9 @@ fn a_service_is_a_target_only_where_somebody_says_its_addresses() {
 fn a_unix_target_needs_a_short_absolute_path_and_never_comes_from_kubernetes() {
     let read = |path: &str, services| {
         let text = format!("node_id: a\nupstreams: [{{name: u, targets: ['unix:{path}']}}]");
-        let surroundings = Surroundings {
+        let surroundings = HostInfo {
             services,
-            ..Surroundings::default()
+            ..HostInfo::default()
         };
         Config::resolve(Layer::from_yaml("w.yaml", &text).unwrap(), &surroundings)
     };

@@ -3,13 +3,13 @@
 use super::{examples, *};
 use crate::load::layer::Layer;
 use crate::model::config::Config;
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 
 fn warnings(text: &str) -> Vec<String> {
     let layer = Layer::from_yaml("w.yaml", text).unwrap();
-    let surroundings = Surroundings {
+    let surroundings = HostInfo {
         host_name: Some("a".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let config = Config::resolve(layer.clone(), &surroundings).unwrap_or_else(|errors| panic!("{errors}"));
     config.warnings(&layer).iter().map(ToString::to_string).collect()

@@ -7,25 +7,25 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use regex::Regex;
-use weir_rules::text::is_plain;
+use weir_rules::text::is_safe_char;
 
 /// Why a text is no value of the type, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wrong {
+pub(crate) struct BadValue {
     pub(crate) problem: String,
     pub(crate) remedy: String,
 }
 
-pub(crate) fn wrong<T>(problem: impl Into<String>, remedy: impl Into<String>) -> Result<T, Wrong> {
-    Err(Wrong {
+pub(crate) fn fail<T>(problem: impl Into<String>, remedy: impl Into<String>) -> Result<T, BadValue> {
+    Err(BadValue {
         problem: problem.into(),
         remedy: remedy.into(),
     })
 }
 
 /// Returns the error that `text` is not a valid `kind`.
-pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> Result<T, Wrong> {
-    wrong(format!("invalid {kind} `{}`", shown(text)), remedy)
+pub(crate) fn invalid<T>(kind: &str, text: &str, remedy: impl Into<String>) -> Result<T, BadValue> {
+    fail(format!("invalid {kind} `{}`", shown(text)), remedy)
 }
 
 /// `text` fit for a message: short, and without what would garble a terminal.
@@ -35,19 +35,19 @@ pub fn shown(text: &str) -> String {
     if text.len() <= CHARS_MAX && text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         return text.to_owned();
     }
-    let mut shown: String = text
+    let mut short: String = text
         .chars()
         .take(CHARS_MAX)
-        .map(|c| if is_plain(c) { c } else { '\u{fffd}' })
+        .map(|c| if is_safe_char(c) { c } else { '\u{fffd}' })
         .collect();
     if text.chars().nth(CHARS_MAX).is_some() {
-        shown.push('…');
+        short.push('…');
     }
-    shown
+    short
 }
 
 /// Reads a duration such as `100ms` or `1m 30s` within `range`.
-pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, Wrong> {
+pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Result<Duration, BadValue> {
     move |text| {
         let Ok(value) = humantime::parse_duration(text) else {
             return invalid(
@@ -66,7 +66,7 @@ pub(crate) fn duration(range: RangeInclusive<Duration>) -> impl Fn(&str) -> Resu
 }
 
 /// Reads a whole number within `range`; `_` may group its digits.
-pub(crate) fn integer<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, Wrong>
+pub(crate) fn integer<T>(range: RangeInclusive<T>) -> impl Fn(&str) -> Result<T, BadValue>
 where
     T: TryFrom<u64> + PartialOrd + Display,
 {
@@ -87,7 +87,7 @@ where
 }
 
 /// Reads a number of bytes within `range`, with an optional decimal (`MB`) or binary (`Mi`, `MiB`) unit.
-pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, Wrong> {
+pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, BadValue> {
     move |text| {
         let number = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
         let unit = text[number.len()..].to_ascii_lowercase();
@@ -103,12 +103,12 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, W
             _ => return invalid_size(SIZE_REMEDY),
         };
         let number = number.trim_end().replace('_', "");
-        let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));
-        let digits = [whole, fraction].concat();
-        if whole.is_empty() || fraction.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
+        let (whole, decimals) = number.split_once('.').unwrap_or((&number, ""));
+        let digits = [whole, decimals].concat();
+        if whole.is_empty() || decimals.len() > 12 || !digits.bytes().all(|b| b.is_ascii_digit()) {
             return invalid_size(SIZE_REMEDY);
         }
-        let divisor = fraction.bytes().fold(1, |divisor, _| divisor * 10);
+        let divisor = decimals.bytes().fold(1, |divisor, _| divisor * 10);
         let scaled = digits
             .parse::<u128>()
             .ok()
@@ -126,7 +126,7 @@ pub(crate) fn size(range: RangeInclusive<u64>) -> impl Fn(&str) -> Result<u64, W
 const SIZE_REMEDY: &str = "use a number of bytes, or a size such as `10MB` or `512Mi`";
 
 /// Reads a share such as `0.2` in thousandths, within `permille`.
-pub(crate) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, Wrong> {
+pub(crate) fn fraction(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, BadValue> {
     move |text| {
         let Ok(value) = text.parse::<f64>() else {
             return invalid("number", text, "");
@@ -137,7 +137,7 @@ pub(crate) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u3
             return out_of_range(text, low / 1000.0, high / 1000.0);
         }
         if (scaled - value * 1000.0).abs() > 1e-6 {
-            return wrong(
+            return fail(
                 format!("`{text}` has more than three decimal places"),
                 "round it to a multiple of 0.001",
             );
@@ -152,11 +152,11 @@ pub(crate) fn share(permille: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u3
 }
 
 /// Reads `true` or `false`, in each spelling that YAML has (1.2, core schema, §10.3.2).
-pub(crate) fn boolean(text: &str) -> Result<bool, Wrong> {
+pub(crate) fn boolean(text: &str) -> Result<bool, BadValue> {
     match text {
         "true" | "True" | "TRUE" | "1" => Ok(true),
         "false" | "False" | "FALSE" | "0" => Ok(false),
-        _ => wrong(
+        _ => fail(
             format!("invalid value `{}`: expected `true` or `false`", shown(text)),
             "",
         ),
@@ -164,7 +164,7 @@ pub(crate) fn boolean(text: &str) -> Result<bool, Wrong> {
 }
 
 /// `text` where a word is wanted: tools that write YAML 1.1, such as Helm, make `true` of `on`, and `false` of `off`.
-pub(crate) fn word(text: &str) -> &str {
+pub(crate) fn on_off(text: &str) -> &str {
     match text {
         "true" | "True" | "TRUE" => "on",
         "false" | "False" | "FALSE" => "off",
@@ -173,7 +173,7 @@ pub(crate) fn word(text: &str) -> &str {
 }
 
 /// Reads `ADDRESS:PORT`, or `:PORT` for all IPv4 addresses. Port 0 lets the system choose.
-pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, Wrong> {
+pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, BadValue> {
     if let Some(address) = text
         .strip_prefix(':')
         .and_then(|port| format!("0.0.0.0:{port}").parse().ok())
@@ -189,7 +189,7 @@ pub(crate) fn socket_addr(text: &str) -> Result<SocketAddr, Wrong> {
 const NAME_BYTES_MAX: usize = 512;
 
 /// Reads a name: ASCII letters, digits, `-`, `_` and `.`.
-pub(crate) fn plain_name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn valid_name(text: &str) -> Result<String, BadValue> {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
@@ -203,20 +203,20 @@ pub(crate) fn plain_name(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads a secret, which no message repeats.
-pub(crate) fn secret(text: &str) -> Result<String, Wrong> {
+pub(crate) fn secret(text: &str) -> Result<String, BadValue> {
     reject_placeholder(text)?;
     if !text.is_empty() && text.len() <= 4096 && text.bytes().all(|b| b.is_ascii_graphic()) {
         Ok(text.to_owned())
     } else {
-        wrong(
+        fail(
             "the secret is empty, too long or contains characters other than visible ASCII",
             "",
         )
     }
 }
 
-fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<T, Wrong> {
-    wrong(
+fn out_of_range<T>(text: &str, low: impl Display, high: impl Display) -> Result<T, BadValue> {
+    fail(
         format!("`{}` is out of range", shown(text)),
         format!("use {low} to {high}"),
     )
@@ -229,9 +229,9 @@ static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Rejects a credential that is only a placeholder, which anyone who has seen the configuration could use.
-pub(crate) fn reject_placeholder(text: &str) -> Result<(), Wrong> {
+pub(crate) fn reject_placeholder(text: &str) -> Result<(), BadValue> {
     if text.starts_with(['$', '{']) && PLACEHOLDER.is_match(text) {
-        return wrong(
+        return fail(
             "the secret is an unexpanded placeholder",
             "set the value itself, or use `${UPPERCASE_NAME}`, `${env:NAME}` or `${file:PATH}` in the \
              configuration file",

@@ -1,6 +1,6 @@
 //! Credentials that are never checked, and checks that admit more or fewer clients than they appear to.
 
-use weir_auth::{Credential, CredentialKind, Source, TokenTerms};
+use weir_auth::{Credential, CredentialKind, CredentialSource, TokenPolicy};
 
 use super::Warnings;
 use crate::Config;
@@ -18,12 +18,12 @@ const SHARED_ISSUERS: [&str; 6] = [
 
 pub(super) fn accepts_tokens(route: &RouteConfig) -> bool {
     let mut sources = route.auth.iter().flat_map(|auth| &auth.from);
-    sources.any(|source| matches!(source, Source::Token(_)))
+    sources.any(|source| matches!(source, CredentialSource::Token(_)))
 }
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, consumer) in config.consumers.iter().enumerate() {
-        for (place, issuer) in consumer.issuers.iter().enumerate() {
+        for (position, issuer) in consumer.issuers.iter().enumerate() {
             if SHARED_ISSUERS.contains(&&*issuer.name)
                 && issuer.audiences.is_empty()
                 && issuer.claims.is_empty()
@@ -33,21 +33,21 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
                     issuer.name
                 );
                 warnings.add(
-                    &format!("consumers[{index}].tokens[{place}]"),
+                    &format!("consumers[{index}].tokens[{position}]"),
                     problem,
                     "set `audience` or `claims`",
                 );
             }
         }
     }
-    let ignores_terms = |route: &RouteConfig| {
+    let ignores_tokens = |route: &RouteConfig| {
         !accepts_tokens(route)
             && route
                 .auth
                 .as_ref()
-                .is_some_and(|auth| auth.tokens != TokenTerms::default())
+                .is_some_and(|auth| auth.tokens != TokenPolicy::default())
     };
-    if let Some(index) = config.routes.iter().position(ignores_terms) {
+    if let Some(index) = config.routes.iter().position(ignores_tokens) {
         let problem = "`auth.tokens` has no effect, because `auth.from` has no JWT location";
         warnings.add(&format!("routes[{index}]"), problem, "add `jwt` to `auth.from`");
     }
@@ -79,11 +79,11 @@ fn check_usage(config: &Config, warnings: &mut Warnings<'_>) {
     };
     let credentials = || config.consumers.iter().flat_map(|consumer| &consumer.credentials);
     let is_key = |credential: &Credential| credential.kind == CredentialKind::Key;
-    if !credentials().all(is_key) && !sources().any(|source| *source == Source::Basic) {
+    if !credentials().all(is_key) && !sources().any(|source| *source == CredentialSource::Basic) {
         let problem = "`basic` credentials are configured, but no route accepts them";
         warnings.add("consumers", problem, "add `basic` to `auth.from`");
     }
-    if credentials().any(is_key) && sources().all(|source| matches!(source, Source::Token(_) | Source::Basic))
+    if credentials().any(is_key) && sources().all(|source| matches!(source, CredentialSource::Token(_) | CredentialSource::Basic))
     {
         let problem = "API keys are configured, but no route accepts them";
         warnings.add(

@@ -44,7 +44,7 @@ fn check_passthrough(config: &Config, route: &RouteConfig, key: &str, warnings: 
     }
     let is_bypassed = |other: &&RouteConfig| {
         let shares_host = route.hosts.is_empty() || other.hosts.iter().any(|host| route.hosts.contains(host));
-        let is_protected = other.inspects_callers() || other.terms.ip_restriction.is_some();
+        let is_protected = other.has_header_access_control() || other.terms.ip_restriction.is_some();
         shares_host && is_protected && !other.terms.tls_passthrough
     };
     if let Some(other) = config.routes.iter().find(is_bypassed) {

@@ -6,11 +6,11 @@ use std::time::Duration;
 use weir_rules::KeyPart;
 
 use super::Warnings;
-use super::rules::positioned;
+use super::rules::indexed_rules;
 use crate::Config;
 use crate::diagnostics::error::did_you_mean;
 use crate::model::proxy::ClientIpHeader;
-use crate::model::rules::selector::Selector;
+use crate::model::rules::selector::RuleSelector;
 use crate::text::scalars::shown;
 
 /// The shortest calendar month.
@@ -18,7 +18,7 @@ const MONTH: Duration = Duration::from_secs(28 * 86_400);
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_gossip(config, warnings);
-    check_trust(config, warnings);
+    check_trusted_proxies(config, warnings);
     check_clients(config, warnings);
     if let Some(header) = &config.downstream.address_header {
         let remedy = did_you_mean(header.as_str(), ClientIpHeader::ALL.map(ClientIpHeader::name));
@@ -27,7 +27,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             warnings.add("proxy.client_ip_header", problem, &remedy);
         }
     }
-    let mut rules = positioned(config).filter(|_| config.limits.snapshot.is_none());
+    let mut rules = indexed_rules(config).filter(|_| config.limits.snapshot.is_none());
     let monthly = rules.find(|(_, rule)| {
         rule.counted_windows()
             .any(|window| window.period.nominal() >= MONTH)
@@ -59,9 +59,9 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
     let has_peers = !cluster.seeds.is_empty() || !cluster.dns.is_empty();
     let mut listeners = config.listen.iter().flat_map(|listener| &listener.tls);
     let has_certificates = listeners.any(|tls| tls.client_auth.is_some());
-    for (index, rule) in positioned(config) {
+    for (index, rule) in indexed_rules(config) {
         let is_tier = rule.overrides.is_some();
-        if rule.reports && !is_tier && has_peers && is_unencrypted {
+        if rule.reports_usage && !is_tier && has_peers && is_unencrypted {
             warnings.add(
                 &format!("rules[{index}].report"),
                 "client names are not replicated, because gossip is not encrypted",
@@ -70,7 +70,7 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
         }
         let by_certificate = !is_tier && rule.count_by.key_parts().contains(&KeyPart::ClientCert);
         if !has_certificates
-            && (by_certificate || rule.selectors().any(|it| matches!(it, Selector::ClientCert(_))))
+            && (by_certificate || rule.selectors().any(|it| matches!(it, RuleSelector::ClientCert(_))))
         {
             warnings.add(
                 &format!("rules[{index}]"),
@@ -81,7 +81,7 @@ fn check_clients(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-pub(super) fn check_trust(config: &Config, warnings: &mut Warnings<'_>) {
+pub(super) fn check_trusted_proxies(config: &Config, warnings: &mut Warnings<'_>) {
     let mut trusted = config.proxy.trusted_proxies.iter();
     if let Some(network) = trusted.find(|network| network.prefix_len() == 0) {
         warnings.add(

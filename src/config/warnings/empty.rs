@@ -3,16 +3,16 @@
 //! Where emptiness would remove an access restriction, the parser rejects it instead.
 
 use super::Warnings;
-use crate::schema::values::Values;
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::text::scalars::shown;
 use crate::tree::{Node, Value};
 
 pub(super) fn check(warnings: &mut Warnings<'_>) {
-    visit(&warnings.layer.root, Values::Keys(&ROOT), "", warnings);
+    visit(&warnings.layer.root, ValueType::Object(&ROOT), "", warnings);
 }
 
-fn visit(node: &Node, values: Values, path: &str, warnings: &mut Warnings<'_>) {
+fn visit(node: &Node, values: ValueType, path: &str, warnings: &mut Warnings<'_>) {
     match &node.value {
         Value::Null | Value::Scalar(_) => {}
         Value::List(nodes) => {

@@ -4,11 +4,11 @@ use http::{HeaderMap, StatusCode};
 use weir_rules::KeyPart;
 
 use super::Warnings;
-use super::rules::{applies_to, positioned};
+use super::rules::{applies_to, indexed_rules};
 use crate::Config;
 use crate::model::routes::route::RouteConfig;
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::selector::Selector;
+use crate::model::rules::selector::RuleSelector;
 use crate::text::scalars::shown;
 
 const REMEDY: &str = "send these requests through Weir, and restrict their routes to other `listeners`";
@@ -22,9 +22,9 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     };
     let routes = config.routes.iter().enumerate();
     let routes: Vec<_> = routes.filter(|(_, route)| is_reached(route)).collect();
-    for (index, rule) in positioned(config).filter(|_| !routes.is_empty()) {
+    for (index, rule) in indexed_rules(config).filter(|_| !routes.is_empty()) {
         let mut in_scope = routes.iter().filter(|(_, route)| applies_to(&rule.scope, route));
-        let is_certificate = |selector: &Selector| matches!(selector, Selector::ClientCert(_));
+        let is_certificate = |selector: &RuleSelector| matches!(selector, RuleSelector::ClientCert(_));
         let has_certificate =
             rule.count_by.key_parts().contains(&KeyPart::ClientCert) || rule.selectors().any(is_certificate);
         let (setting, unseen) = if rule.has_concurrency_limit() {
@@ -34,7 +34,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         } else if rule.reads_model() {
             ("model", "request bodies")
         } else if rule.options.hits.is_known_later()
-            && !(counts_only_rejections(rule) && in_scope.clone().all(|(_, route)| route.inspects_callers()))
+            && !(counts_only_rejections(rule) && in_scope.clone().all(|(_, route)| route.has_header_access_control()))
         {
             ("hits", "the application's responses")
         } else {

@@ -5,14 +5,14 @@
 use std::collections::HashMap;
 
 use http::HeaderName;
-use weir_auth::FIELDS as CONSUMER_HEADERS;
+use weir_auth::CONSUMER_HEADERS as CONSUMER_HEADERS;
 use weir_rules::{CountBy, RuleScope};
 
 use super::Warnings;
-use super::rules::{applies_to, positioned};
+use super::rules::{applies_to, indexed_rules};
 use crate::Config;
 use crate::model::routes::route::{Forward, RouteConfig};
-use crate::model::rules::headers::{headers_of_clients, headers_of_rule};
+use crate::model::rules::headers::{selector_headers, rule_headers};
 
 /// Headers that name the client's address.
 const ADDRESS_HEADERS: [&str; 5] = [
@@ -24,16 +24,16 @@ const ADDRESS_HEADERS: [&str; 5] = [
 ];
 
 pub(super) fn check_rules(config: &Config, warnings: &mut Warnings<'_>) {
-    let origins = Origins::new(config);
+    let sources = HeaderSources::new(config);
     let limits = &config.limits;
     for (key, clients) in [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)] {
-        for name in headers_of_clients(clients) {
-            origins.check_rule(key, name, &RuleScope::Everything, warnings);
+        for name in selector_headers(clients) {
+            sources.check_rule(key, name, &RuleScope::Everything, warnings);
         }
     }
-    for (index, rule) in positioned(config) {
-        for (key, name) in headers_of_rule(rule) {
-            origins.check_rule(&format!("rules[{index}].{key}"), name, &rule.scope, warnings);
+    for (index, rule) in indexed_rules(config) {
+        for (key, name) in rule_headers(rule) {
+            sources.check_rule(&format!("rules[{index}].{key}"), name, &rule.scope, warnings);
         }
         for part in rule.count_by.parts() {
             let CountBy::Query(name) = part else { continue };
@@ -42,18 +42,18 @@ pub(super) fn check_rules(config: &Config, warnings: &mut Warnings<'_>) {
             if routes.any(|route| route.action.forwards().any(sets) && applies_to(&rule.scope, route)) {
                 let problem =
                     format!("the rule counts by the client's `{part}`, before `request_query` sets it");
-                warnings.add(&format!("rules[{index}].by"), problem, SELECT_DIRECTLY);
+                warnings.add(&format!("rules[{index}].by"), problem, SELECTOR_REMEDY);
             }
         }
     }
 }
 
 pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
-    let origins = Origins::new(config);
+    let sources = HeaderSources::new(config);
     for (index, route) in config.routes.iter().enumerate() {
         for header in route.matches.iter().flat_map(|one| &one.headers) {
             let name = &header.name;
-            if origins.is_identity(route, name) || origins.forwarding_remedy(name).is_some() {
+            if sources.is_identity(route, name) || sources.forwarding_remedy(name).is_some() {
                 let problem = format!("the route matches the client's `{name}`, which any client can send");
                 let remedy = "restrict access with `auth`, `external_auth` or `ip_restriction`";
                 warnings.add(&format!("routes[{index}]"), problem, remedy);
@@ -63,7 +63,7 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
     for (index, upstream) in config.upstreams.iter().enumerate() {
         let balance = upstream.balance.to_string();
         let hashes = |name: &HeaderName| balance.contains(&format!("header:{name}"));
-        if origins.authenticates && CONSUMER_HEADERS.iter().any(hashes) {
+        if sources.authenticates && CONSUMER_HEADERS.iter().any(hashes) {
             let problem = "consumer headers are set after load balancing";
             warnings.add(
                 &format!("upstreams[{index}].balance"),
@@ -74,11 +74,11 @@ pub(super) fn check_routing(config: &Config, warnings: &mut Warnings<'_>) {
     }
 }
 
-const SELECT_DIRECTLY: &str =
+const SELECTOR_REMEDY: &str =
     "use `route`, `consumer`, `group` or `claim` in the rule, unless it is meant to use the client's value";
 
 /// Where the values of request headers come from.
-struct Origins<'c> {
+struct HeaderSources<'c> {
     config: &'c Config,
     /// Whether Weir sets the consumer headers.
     authenticates: bool,
@@ -86,7 +86,7 @@ struct Origins<'c> {
     set_later: HashMap<&'c HeaderName, Vec<&'c RouteConfig>>,
 }
 
-impl<'c> Origins<'c> {
+impl<'c> HeaderSources<'c> {
     fn new(config: &'c Config) -> Self {
         let mut set_later = HashMap::<_, Vec<_>>::new();
         for route in config.routes.iter() {
@@ -110,7 +110,7 @@ impl<'c> Origins<'c> {
     }
 
     fn check_rule(&self, key: &str, name: &HeaderName, scope: &RuleScope, warnings: &mut Warnings<'_>) {
-        let is_copied = || self.config.routes.iter().any(|route| copies(route, name));
+        let is_copied = || self.config.routes.iter().any(|route| copies_header(route, name));
         let remedy = if ADDRESS_HEADERS.contains(&name.as_str()) {
             Some("use `by: ip` or CIDR ranges, with `proxy.trusted_proxies`")
         } else if CONSUMER_HEADERS.contains(name) && !self.authenticates && !is_copied() {
@@ -134,7 +134,7 @@ impl<'c> Origins<'c> {
                 "clients choose the `{name}` that this rule reads, because route `{}` sets it only afterward",
                 route.name
             );
-            warnings.add(key, problem, SELECT_DIRECTLY);
+            warnings.add(key, problem, SELECTOR_REMEDY);
         }
     }
 
@@ -160,12 +160,12 @@ impl<'c> Origins<'c> {
     fn is_identity(&self, route: &RouteConfig, name: &HeaderName) -> bool {
         let mut claimed = route.action.forwards().flat_map(Forward::claim_headers);
         (self.authenticates && CONSUMER_HEADERS.contains(name))
-            || copies(route, name)
+            || copies_header(route, name)
             || claimed.any(|claimed| claimed == name)
     }
 }
 
-fn copies(route: &RouteConfig, name: &HeaderName) -> bool {
+fn copies_header(route: &RouteConfig, name: &HeaderName) -> bool {
     let auth = route.terms.external_auth.as_ref();
     auth.is_some_and(|auth| auth.copy_headers.contains(name))
 }

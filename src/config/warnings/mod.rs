@@ -32,7 +32,7 @@ use weir_rules::UnixMillis;
 use super::Config;
 use crate::diagnostics::error::ConfigError;
 use crate::load::layer::Layer;
-use crate::sections::consumers::api_keys::expiry_of_each;
+use crate::sections::consumers::api_keys::key_expiry_times;
 use crate::text::scalars::shown;
 use collector::{WARNINGS_MAX, Warnings};
 
@@ -78,11 +78,11 @@ impl Config {
             found: Vec::new(),
         };
         for (index, consumer) in self.consumers.iter().enumerate() {
-            let keys = expiry_of_each(consumer, &self.extensions.key_expiries).enumerate();
-            for (place, expires) in keys {
+            let keys = key_expiry_times(consumer, &self.extensions.key_expiries).enumerate();
+            for (position, expires) in keys {
                 if let Some(expires) = expires.filter(|expires| *expires <= now) {
                     warnings.add(
-                        &format!("consumers[{index}].keys[{place}].expires"),
+                        &format!("consumers[{index}].keys[{position}].expires"),
                         format!("this key of `{}` expired at {expires}", shown(&consumer.name)),
                         "remove the key, or set a later time",
                     );
@@ -95,8 +95,8 @@ impl Config {
     /// Describes the first warning that lets clients evade a limit or an access rule.
     #[doc(hidden)]
     #[must_use]
-    pub fn evasion(&self) -> Option<String> {
-        self.first_warning(&[headers::check_rules, precedence::check, deployment::check_trust])
+    pub fn evasion_warning(&self) -> Option<String> {
+        self.first_warning(&[headers::check_rules, precedence::check, deployment::check_trusted_proxies])
     }
 
     /// Describes the first limit that a forward auth listener cannot enforce.

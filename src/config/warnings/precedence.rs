@@ -41,7 +41,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn is_protected(route: &RouteConfig) -> bool {
-    route.inspects_callers() || route.terms.ip_restriction.is_some()
+    route.has_header_access_control() || route.terms.ip_restriction.is_some()
 }
 
 fn is_unconditional(one: &RouteMatch) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use weir_rules::{
-    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Who, family_name,
+    CountBy, FRAME_VERSION_LEASES, HeaderStyle, KeyPart, LimitKind, Rule, RuleScope, Selector, family_name,
 };
 
 use super::Warnings;
@@ -16,9 +16,9 @@ use crate::text::scalars::shown;
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     let limits = &config.limits;
-    let everywhere = [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)];
-    for (key, named) in everywhere {
-        check_paths(named, key, || config.routes.iter().collect(), warnings);
+    let global = [("limits.exempt", &limits.exempt), ("limits.deny", &limits.deny)];
+    for (key, selectors) in global {
+        check_paths(selectors, key, || config.routes.iter().collect(), warnings);
     }
     for key in config.lists_ignored_by_descriptors() {
         let remedy = "move the list to the rules, and give these clients a descriptor with `unlimited` or a limit of 0";
@@ -28,19 +28,19 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
             remedy,
         );
     }
-    check_sharing(config, warnings);
+    check_leases(config, warnings);
     check_quota(config, warnings);
     check_llm(config, warnings);
-    for (index, rule) in positioned(config) {
+    for (index, rule) in indexed_rules(config) {
         let rule = &rule.rule;
         let routes = || routes_of(config, rule);
-        let own = if rule.overrides.is_some() {
+        let only_key = if rule.overrides.is_some() {
             "overrides"
         } else {
             "for"
         };
-        for (name, named) in [(own, &rule.only), ("exempt", &rule.exempt), ("deny", &rule.deny)] {
-            check_paths(named, &format!("rules[{index}].{name}"), routes, warnings);
+        for (name, selectors) in [(only_key, &rule.only), ("exempt", &rule.exempt), ("deny", &rule.deny)] {
+            check_paths(selectors, &format!("rules[{index}].{name}"), routes, warnings);
         }
         check_rate(rule, index, warnings);
         if rule.overrides.is_none() {
@@ -61,7 +61,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 /// Returns the rules and their overrides, each with its index in `rules`.
-pub(super) fn positioned(config: &Config) -> impl Iterator<Item = (usize, &RuleDefinition)> {
+pub(super) fn indexed_rules(config: &Config) -> impl Iterator<Item = (usize, &RuleDefinition)> {
     let rules = config.limits.rules.iter();
     let rules = rules.filter(|rule| rule.count_by != CountBy::Descriptor);
     // Overrides precede their rule, and share its position in the file.
@@ -81,7 +81,7 @@ pub(super) fn applies_to(scope: &RuleScope, route: &RouteConfig) -> bool {
 }
 
 /// Buckets and concurrency limits are cluster-wide only through leases.
-fn check_sharing(config: &Config, warnings: &mut Warnings<'_>) {
+fn check_leases(config: &Config, warnings: &mut Warnings<'_>) {
     let mut rules = config.limits.rules.iter();
     let Some(rule) = rules.find(|rule| rule.needs_leases(config.sync.mode)) else {
         return;
@@ -114,7 +114,7 @@ fn check_quota(config: &Config, warnings: &mut Warnings<'_>) {
             *known = omission.and(*known);
         }
     }
-    for (index, rule) in positioned(config) {
+    for (index, rule) in indexed_rules(config) {
         let is_hidden = rule.options.shadow || rule.options.headers == Some(HeaderStyle::None);
         if let Some(Some((quota, reason))) = omissions.get(&rule.name).filter(|_| !is_hidden) {
             warnings.add(
@@ -198,13 +198,13 @@ fn routes_of<'c>(config: &'c Config, rule: &Rule) -> Vec<&'c RouteConfig> {
 }
 
 fn check_paths<'c>(
-    named: &[Who],
+    selectors: &[Selector],
     key: &str,
     routes: impl Fn() -> Vec<&'c RouteConfig>,
     warnings: &mut Warnings<'_>,
 ) {
-    for who in named {
-        let Who::Path(path) = who else { continue };
+    for selector in selectors {
+        let Selector::Path(path) = selector else { continue };
         if let Some(syntax) = pattern_syntax(path) {
             let problem = format!("`path:{}` matches one exact path: {syntax}", shown(path));
             warnings.add(

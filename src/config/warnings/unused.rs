@@ -1,17 +1,17 @@
 //! Settings that another setting disables.
 
-use weir_auth::{Source, TokenTimes};
+use weir_auth::{CredentialSource, TimeChecks};
 use weir_rules::SyncMode;
 
 use super::Warnings;
-use super::rules::positioned;
+use super::rules::indexed_rules;
 use crate::Config;
 use crate::model::listeners::ClientAuth;
 use crate::model::routes::route::RouteConfig;
 use crate::model::upstreams::upstream::UpstreamConfig;
 
 /// A condition, the keys that have no effect while it holds, and the reason.
-type Disabled<'d> = (bool, &'d [&'d str], &'d str);
+type DisabledKeys<'d> = (bool, &'d [&'d str], &'d str);
 
 pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
     check_node(config, warnings);
@@ -24,10 +24,10 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
         )];
         report(&format!("listen[{index}].tls."), &disabled, warnings);
     }
-    for (index, rule) in positioned(config).filter(|(_, rule)| rule.overrides.is_none()) {
+    for (index, rule) in indexed_rules(config).filter(|(_, rule)| rule.overrides.is_none()) {
         // Without `mode`, the rule follows `weir mode` at runtime.
         let is_never_bounded = rule.mode.is_some_and(|mode| mode != SyncMode::Bounded);
-        let disabled: [Disabled<'_>; _] = [(
+        let disabled: [DisabledKeys<'_>; _] = [(
             is_never_bounded,
             &["when_without_share"],
             "the rule's `mode` is not `bounded`",
@@ -45,7 +45,7 @@ pub(super) fn check(config: &Config, warnings: &mut Warnings<'_>) {
 fn check_node(config: &Config, warnings: &mut Warnings<'_>) {
     let (cluster, proxy, service) = (&config.cluster, &config.proxy, &config.ratelimit);
     let kubernetes = &config.kubernetes;
-    let disabled: [Disabled<'_>; _] = [
+    let disabled: [DisabledKeys<'_>; _] = [
         (
             cluster.key.is_some() || cluster.key_file.is_some(),
             &["cluster.insecure_gossip"],
@@ -123,7 +123,7 @@ fn check_node(config: &Config, warnings: &mut Warnings<'_>) {
 }
 
 fn check_upstream(upstream: &UpstreamConfig, prefix: &str, warnings: &mut Warnings<'_>) {
-    let disabled: [Disabled<'_>; _] = [
+    let disabled: [DisabledKeys<'_>; _] = [
         (
             upstream.tls.insecure_accept_any_certificate,
             &["tls.ca_file"],
@@ -160,12 +160,12 @@ fn check_upstream(upstream: &UpstreamConfig, prefix: &str, warnings: &mut Warnin
 
 fn check_route(route: &RouteConfig, prefix: &str, warnings: &mut Warnings<'_>) {
     let auth = route.auth.as_ref();
-    let kind = |source: &Source| (matches!(source, Source::Token(_)), *source == Source::Basic);
-    let ignores_times = TokenTimes::Required {
+    let kind = |source: &CredentialSource| (matches!(source, CredentialSource::Token(_)), *source == CredentialSource::Basic);
+    let ignores_times = TimeChecks::Required {
         exp: false,
         nbf: false,
     };
-    let disabled: [Disabled<'_>; _] = [
+    let disabled: [DisabledKeys<'_>; _] = [
         (
             route.terms.tls_passthrough,
             &[
@@ -204,10 +204,10 @@ fn check_route(route: &RouteConfig, prefix: &str, warnings: &mut Warnings<'_>) {
     report(prefix, &disabled, warnings);
 }
 
-fn report(prefix: &str, disabled: &[Disabled<'_>], warnings: &mut Warnings<'_>) {
+fn report(prefix: &str, disabled: &[DisabledKeys<'_>], warnings: &mut Warnings<'_>) {
     for (_, keys, reason) in disabled.iter().filter(|(applies, ..)| *applies) {
         for key in keys.iter().map(|key| format!("{prefix}{key}")) {
-            if warnings.layer.customizes(&key) {
+            if warnings.layer.is_customized(&key) {
                 warnings.add(
                     &key,
                     format!("has no effect, because {reason}"),

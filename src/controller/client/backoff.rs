@@ -26,7 +26,7 @@ impl Backoff {
     pub(crate) fn next(&mut self, rng: &mut impl Rng) -> Duration {
         let wait = self.min.saturating_mul(1 << self.failures.min(16)).min(self.max);
         self.failures += 1;
-        spread(wait, rng)
+        jitter(wait, rng)
     }
 
     /// It worked.
@@ -36,7 +36,7 @@ impl Backoff {
 }
 
 /// Between a half of `wait` and all of it.
-pub(crate) fn spread(wait: Duration, rng: &mut impl Rng) -> Duration {
+pub(crate) fn jitter(wait: Duration, rng: &mut impl Rng) -> Duration {
     wait.mul_f64(rng.random_range(0.5..=1.0))
 }
 

@@ -14,7 +14,7 @@ use thiserror::Error;
 use tower::{BoxError, ServiceBuilder};
 
 /// Longest time to connect. A node without a way to the API server tries again sooner than the system gives up.
-const CONNECT_MAX: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection on which nothing comes is asked for a sign of life after this time, and given up after thrice as long: a watch
 /// is silent for a minute, and a server that lost its power never says that it is gone.
@@ -22,14 +22,14 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// An API server, and what it knows this node by. Tokens and authorities that are renewed in their files are read again.
 #[derive(Clone, Debug)]
-pub struct Access(Config);
+pub struct ClientConfig(Config);
 
 /// Why there is no way to an API server.
 #[derive(Debug, Error)]
-pub enum AccessError {
+pub enum ClientError {
     /// Nothing says where it is.
     #[error("no API server is configured: found neither an in-cluster service account nor a kubeconfig: {}", first_line(.0))]
-    Nowhere(Box<InferConfigError>),
+    NotConfigured(Box<InferConfigError>),
     /// A file was to say where it is.
     #[error("{path}: {}", first_line(.error))]
     Kubeconfig {
@@ -40,7 +40,7 @@ pub enum AccessError {
     },
     /// What it says cannot be used, as a certificate that is none.
     #[error("invalid API server client configuration: {0}")]
-    Unusable(#[source] Box<kube::Error>),
+    Invalid(#[source] Box<kube::Error>),
 }
 
 /// The further lines of a YAML error quote the kubeconfig, which has credentials. For that reason these errors have no `source`.
@@ -48,30 +48,30 @@ fn first_line(error: &impl std::fmt::Display) -> String {
     error.to_string().lines().next().unwrap_or_default().to_owned()
 }
 
-impl Access {
+impl ClientConfig {
     /// As `kubectl` finds it: by `KUBECONFIG` or `~/.kube/config`; else that of the pod.
     ///
     /// # Errors
     /// There is neither, or it is malformed.
-    pub async fn infer() -> Result<Self, AccessError> {
+    pub async fn infer() -> Result<Self, ClientError> {
         let config = Config::infer().await;
         config
             .map(Self)
-            .map_err(|error| AccessError::Nowhere(error.into()))
+            .map_err(|error| ClientError::NotConfigured(error.into()))
     }
 
     /// As the file at `path` says, in its current context.
     ///
     /// # Errors
     /// It cannot be read, or is malformed.
-    pub async fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
-        let at = |source: KubeconfigError| AccessError::Kubeconfig {
+    pub async fn from_kubeconfig(path: &Path) -> Result<Self, ClientError> {
+        let to_error = |source: KubeconfigError| ClientError::Kubeconfig {
             path: path.display().to_string(),
             error: source.into(),
         };
-        let file = Kubeconfig::read_from(path).map_err(at)?;
+        let file = Kubeconfig::read_from(path).map_err(to_error)?;
         let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await;
-        config.map(Self).map_err(at)
+        config.map(Self).map_err(to_error)
     }
 
     /// The namespace that this node is in.
@@ -81,9 +81,9 @@ impl Access {
     }
 
     /// Needs a runtime around it, for tasks of its own.
-    pub(crate) fn client(&self) -> Result<Client, AccessError> {
+    pub(crate) fn client(&self) -> Result<Client, ClientError> {
         self.try_client()
-            .map_err(|error| AccessError::Unusable(error.into()))
+            .map_err(|error| ClientError::Invalid(error.into()))
     }
 
     /// The layers of `kube` over a client whose connections are looked after. Its own stack would also try again by itself,
@@ -99,7 +99,7 @@ impl Access {
         let mut connector = HttpConnector::new();
         connector.enforce_http(false);
         connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT_MAX));
+        connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
         connector.set_keepalive(Some(KEEPALIVE));
         connector.set_keepalive_interval(Some(KEEPALIVE));
         connector.set_keepalive_retries(Some(2));
@@ -131,7 +131,7 @@ mod tests {
             "users:\n- name: a\n  user:\n    token: hush\n   broken: [\n",
         )
         .unwrap();
-        let error = Access::from_kubeconfig(file.path()).await.unwrap_err();
+        let error = ClientConfig::from_kubeconfig(file.path()).await.unwrap_err();
         assert!(std::error::Error::source(&error).is_none());
         let message = error.to_string();
         assert!(

@@ -6,22 +6,22 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use thiserror::Error;
-use weir_rules::text::plain;
+use weir_rules::text::sanitize;
 
 const MESSAGE_CHARS_MAX: usize = 300;
 
 /// Why a request did not lead to what was asked for.
 #[derive(Debug, Error)]
-pub(crate) enum Failure {
+pub(crate) enum RequestError {
     #[error("API server returned {code}: {message}")]
-    Refused {
+    Rejected {
         code: u16,
         message: String,
         /// When to come back, where it says so.
         retry_after: Option<Duration>,
     },
     #[error("API server timed out after {0:?}")]
-    Silent(Duration),
+    Timeout(Duration),
     #[error("{0}")]
     Unreachable(String),
     #[error("API server response exceeds {0} bytes")]
@@ -30,18 +30,18 @@ pub(crate) enum Failure {
     Malformed(String),
 }
 
-impl Failure {
+impl RequestError {
     /// The API server rejected a request. Its `Retry-After` header, if any, takes precedence over the delay in `complaint`.
-    pub(crate) fn refused(complaint: Complaint, retry_after: Option<Duration>) -> Self {
-        let Complaint {
+    pub(crate) fn rejected(status: ApiStatus, retry_after: Option<Duration>) -> Self {
+        let ApiStatus {
             code,
             message,
             details,
-        } = complaint;
+        } = status;
         let seconds = details.retry_after_seconds;
-        Self::Refused {
+        Self::Rejected {
             code,
-            message: plain(message.trim()).chars().take(MESSAGE_CHARS_MAX).collect(),
+            message: sanitize(message.trim()).chars().take(MESSAGE_CHARS_MAX).collect(),
             retry_after: retry_after.or((seconds > 0).then(|| Duration::from_secs(seconds))),
         }
     }
@@ -49,7 +49,7 @@ impl Failure {
     /// How long the API server asks to wait before a retry; zero if it does not say.
     pub(crate) fn retry_after(&self) -> Duration {
         match self {
-            Self::Refused { retry_after, .. } => retry_after.unwrap_or_default(),
+            Self::Rejected { retry_after, .. } => retry_after.unwrap_or_default(),
             _ => Duration::ZERO,
         }
     }
@@ -57,15 +57,15 @@ impl Failure {
     /// The class of this failure.
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Self::Refused { code: 401, .. } => ErrorKind::Unauthorized,
-            Self::Refused { code: 403, .. } => ErrorKind::Forbidden,
-            Self::Refused { code: 404, .. } => ErrorKind::Missing,
-            Self::Refused { code: 409, .. } => ErrorKind::Conflict,
-            Self::Refused { code: 410, .. } => ErrorKind::Gone,
-            Self::Refused { code: 429, .. } => ErrorKind::Throttled,
-            Self::Refused { code: 500.., .. } => ErrorKind::Server,
-            Self::Refused { .. } => ErrorKind::Refused,
-            Self::Silent(_) => ErrorKind::Silent,
+            Self::Rejected { code: 401, .. } => ErrorKind::Unauthorized,
+            Self::Rejected { code: 403, .. } => ErrorKind::Forbidden,
+            Self::Rejected { code: 404, .. } => ErrorKind::NotFound,
+            Self::Rejected { code: 409, .. } => ErrorKind::Conflict,
+            Self::Rejected { code: 410, .. } => ErrorKind::Gone,
+            Self::Rejected { code: 429, .. } => ErrorKind::Throttled,
+            Self::Rejected { code: 500.., .. } => ErrorKind::Server,
+            Self::Rejected { .. } => ErrorKind::Rejected,
+            Self::Timeout(_) => ErrorKind::Timeout,
             Self::Unreachable(_) => ErrorKind::Unreachable,
             Self::TooLong(_) | Self::Malformed(_) => ErrorKind::Malformed,
         }
@@ -73,14 +73,14 @@ impl Failure {
 
     /// Tells where, and not what stands there.
     pub(crate) fn malformed(error: &serde_json::Error) -> Self {
-        let (what, line, column) = (error.classify(), error.line(), error.column());
-        Self::Malformed(format!("{what:?} error in line {line}, column {column}"))
+        let (category, line, column) = (error.classify(), error.line(), error.column());
+        Self::Malformed(format!("{category:?} error in line {line}, column {column}"))
     }
 
     pub(super) fn unreachable(error: &(dyn StdError + 'static)) -> Self {
         let causes = iter::successors(Some(error), |error: &&(dyn StdError + 'static)| (*error).source());
         let mut texts: Vec<_> = causes
-            .map(|cause| plain(&cause.to_string()).into_owned())
+            .map(|cause| sanitize(&cause.to_string()).into_owned())
             .collect();
         // What says no more than its cause does.
         texts.dedup_by(|cause, error| error.contains(cause.as_str()));
@@ -88,7 +88,7 @@ impl Failure {
     }
 }
 
-impl From<kube::core::request::Error> for Failure {
+impl From<kube::core::request::Error> for RequestError {
     fn from(error: kube::core::request::Error) -> Self {
         Self::Malformed(format!("failed to build the request: {error}"))
     }
@@ -97,15 +97,15 @@ impl From<kube::core::request::Error> for Failure {
 /// What the API server says of a failure: a `Status`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Complaint {
+pub(crate) struct ApiStatus {
     pub(super) code: u16,
     pub(super) message: String,
-    pub(super) details: Details,
+    pub(super) details: StatusDetails,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Details {
+pub(super) struct StatusDetails {
     retry_after_seconds: u64,
 }
 
@@ -114,23 +114,23 @@ pub(super) struct Details {
 pub(crate) enum ErrorKind {
     Unauthorized,
     Forbidden,
-    Missing,
+    NotFound,
     Conflict,
     Gone,
     Throttled,
-    Refused,
+    Rejected,
     Server,
-    Silent,
+    Timeout,
     Unreachable,
     Malformed,
 }
 
 impl ErrorKind {
     /// Whether the same request may well succeed later.
-    pub(crate) fn is_passing(self) -> bool {
+    pub(crate) fn is_transient(self) -> bool {
         matches!(
             self,
-            Self::Throttled | Self::Server | Self::Silent | Self::Unreachable
+            Self::Throttled | Self::Server | Self::Timeout | Self::Unreachable
         )
     }
 
@@ -138,13 +138,13 @@ impl ErrorKind {
         match self {
             Self::Unauthorized => "unauthorized",
             Self::Forbidden => "forbidden",
-            Self::Missing => "missing",
+            Self::NotFound => "missing",
             Self::Conflict => "conflict",
             Self::Gone => "gone",
             Self::Throttled => "throttled",
-            Self::Refused => "refused",
+            Self::Rejected => "refused",
             Self::Server => "server",
-            Self::Silent => "silent",
+            Self::Timeout => "silent",
             Self::Unreachable => "unreachable",
             Self::Malformed => "malformed",
         }

@@ -10,7 +10,7 @@ mod connection;
 mod error;
 pub(crate) mod request;
 
-pub(crate) use backoff::{Backoff, spread};
-pub use connection::{Access, AccessError};
-pub(crate) use error::{Complaint, ErrorKind, Failure};
-pub(crate) use request::{Api, Lines, PAGE_OBJECTS, api_version, requests};
+pub(crate) use backoff::{Backoff, jitter};
+pub use connection::{ClientConfig, ClientError};
+pub(crate) use error::{ApiStatus, ErrorKind, RequestError};
+pub(crate) use request::{Api, WatchLines, PAGE_SIZE, api_version, requests};

@@ -12,76 +12,76 @@ use tokio::time::{Instant, sleep, timeout};
 use weir_telemetry::log::{error, info, warn};
 
 use super::lease_record::Election;
-use crate::client::{Api, ErrorKind, Failure, spread};
-use crate::clock::{now, time_of_day};
+use crate::client::{Api, ErrorKind, RequestError, jitter};
+use crate::clock::{now, timestamp};
 use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
+use crate::options::Timing;
 
-const PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
+const LEASE_API_PATH: &str = "/apis/coordination.k8s.io/v1/namespaces";
 
 /// Until when this node may write.
-pub(crate) type Tenure = Option<Instant>;
+pub(crate) type LeaderUntil = Option<Instant>;
 
 /// Contends for a Lease.
-pub(crate) struct Lease {
+pub(crate) struct Elector {
     api: Api,
     requests: Requests,
     namespace: String,
     name: String,
     election: Election,
-    pace: Pace,
+    timing: Timing,
     metrics: Arc<ApiserverMetrics>,
-    tenure: watch::Sender<Tenure>,
-    trouble: Option<ErrorKind>,
+    lease_until: watch::Sender<LeaderUntil>,
+    last_error: Option<ErrorKind>,
 }
 
-impl Lease {
-    /// `me` contends for the lease `name` in `namespace`, and says by `tenure` whether it has it.
+impl Elector {
+    /// `me` contends for the lease `name` in `namespace`, and says by `lease_until` whether it has it.
     pub(crate) fn new(
         api: Api,
         (namespace, name): (&str, &str),
-        me: String,
-        pace: Pace,
+        identity: String,
+        timing: Timing,
         metrics: Arc<ApiserverMetrics>,
-        tenure: watch::Sender<Tenure>,
+        lease_until: watch::Sender<LeaderUntil>,
     ) -> Self {
         Self {
             api,
-            requests: Requests::new(format!("{PATH}/{namespace}/leases")),
+            requests: Requests::new(format!("{LEASE_API_PATH}/{namespace}/leases")),
             namespace: namespace.to_owned(),
             name: name.to_owned(),
-            election: Election::new(me, pace.lease),
-            pace,
+            election: Election::new(identity, timing.lease),
+            timing,
             metrics,
-            tenure,
-            trouble: None,
+            lease_until,
+            last_error: None,
         }
     }
 
     /// Contends for ever: who loses the lease may get it again.
-    pub(crate) async fn contend(&mut self) {
+    pub(crate) async fn campaign(&mut self) {
         let mut rng = StdRng::from_os_rng();
         loop {
             // Before the request: others count from when it arrives.
             let began = now();
-            let attempt = timeout(self.pace.renewal, self.attempt(began)).await;
-            let pause = match attempt.unwrap_or(Err(Failure::Silent(self.pace.renewal))) {
-                Ok(has_it) => {
-                    self.trouble = None;
+            let result = timeout(self.timing.renew_interval, self.try_acquire(began)).await;
+            let pause = match result.unwrap_or(Err(RequestError::Timeout(self.timing.renew_interval))) {
+                Ok(is_leader) => {
+                    self.last_error = None;
                     // Two thirds of it: what was begun by then ends before others may write.
-                    self.set(has_it.then(|| began + self.pace.lease * 2 / 3));
-                    if has_it {
-                        self.pace.renewal
+                    self.set_leader(is_leader.then(|| began + self.timing.lease * 2 / 3));
+                    if is_leader {
+                        self.timing.renew_interval
                     } else {
-                        spread(self.pace.renewal, &mut rng)
+                        jitter(self.timing.renew_interval, &mut rng)
                     }
                 }
                 Err(failure) => {
-                    self.log(&failure);
-                    if self.tenure.borrow().is_some_and(|until| until <= now()) {
-                        self.set(None);
+                    self.report_error(&failure);
+                    if self.lease_until.borrow().is_some_and(|until| until <= now()) {
+                        self.set_leader(None);
                     }
-                    spread(self.pace.renewal / 2, &mut rng)
+                    jitter(self.timing.renew_interval / 2, &mut rng)
                 }
             };
             sleep(pause).await;
@@ -89,13 +89,13 @@ impl Lease {
     }
 
     /// Takes or renews the lease; `false` where another node has it.
-    async fn attempt(&mut self, now: Instant) -> Result<bool, Failure> {
+    async fn try_acquire(&mut self, now: Instant) -> Result<bool, RequestError> {
         let lease = match self.read().await {
-            Err(failure) if failure.kind() == ErrorKind::Missing => None,
+            Err(failure) if failure.kind() == ErrorKind::NotFound => None,
             lease => Some(lease?),
         };
         if let Some(lease) = &lease
-            && !self.election.may_take(lease, now)
+            && !self.election.can_acquire(lease, now)
         {
             return Ok(false);
         }
@@ -107,65 +107,65 @@ impl Lease {
                 "metadata": {"name": self.name, "namespace": self.namespace},
             })
         });
-        let lease = self.election.taken(lease, &time_of_day());
+        let lease = self.election.acquire(lease, &timestamp());
         let request = if is_new {
-            self.requests.create(&PostParams::default(), bytes(&lease))?
+            self.requests.create(&PostParams::default(), json_bytes(&lease))?
         } else {
             self.replace(&lease)?
         };
-        match self.api.ask::<Value>(request).await {
+        match self.api.call::<Value>(request).await {
             // Another node was faster.
             Err(failure) if failure.kind() == ErrorKind::Conflict => Ok(false),
-            answer => answer.map(|_| true),
+            response => response.map(|_| true),
         }
     }
 
     /// Lets the next node have the lease at once, if this one has it.
-    pub(crate) async fn give_up(&mut self) {
-        if self.tenure.borrow().is_none() {
+    pub(crate) async fn release(&mut self) {
+        if self.lease_until.borrow().is_none() {
             return;
         }
-        self.set(None);
+        self.set_leader(None);
         let outcome = async {
             let lease = self.read().await?;
             if self.election.is_mine(&lease) {
-                let request = self.replace(&Election::given_up(lease, &time_of_day()))?;
-                self.api.ask::<Value>(request).await?;
+                let request = self.replace(&Election::release(lease, &timestamp()))?;
+                self.api.call::<Value>(request).await?;
             }
-            Ok::<_, Failure>(())
+            Ok::<_, RequestError>(())
         };
         if let Err(failure) = outcome.await {
             warn!(%failure, "failed to release the leader election Lease; another node takes over when it expires");
         }
     }
 
-    async fn read(&self) -> Result<Value, Failure> {
+    async fn read(&self) -> Result<Value, RequestError> {
         self.api
-            .ask(self.requests.get(&self.name, &GetParams::default())?)
+            .call(self.requests.get(&self.name, &GetParams::default())?)
             .await
     }
 
     /// Fails where the lease has changed since it was read.
-    fn replace(&self, lease: &Value) -> Result<Request<Vec<u8>>, Failure> {
+    fn replace(&self, lease: &Value) -> Result<Request<Vec<u8>>, RequestError> {
         let params = PostParams::default();
-        Ok(self.requests.replace(&self.name, &params, bytes(lease))?)
+        Ok(self.requests.replace(&self.name, &params, json_bytes(lease))?)
     }
 
-    fn set(&mut self, tenure: Tenure) {
-        let former = self.tenure.send_replace(tenure);
-        if former.is_some() != tenure.is_some() {
-            self.metrics.set_writer(tenure.is_some());
-            match tenure {
+    fn set_leader(&mut self, lease_until: LeaderUntil) {
+        let previous = self.lease_until.send_replace(lease_until);
+        if previous.is_some() != lease_until.is_some() {
+            self.metrics.set_leader(lease_until.is_some());
+            match lease_until {
                 Some(_) => info!("became leader; this node now writes statuses and Services"),
                 None => info!("no longer leader; this node stopped writing statuses and Services"),
             }
         }
     }
 
-    fn log(&mut self, failure: &Failure) {
+    fn report_error(&mut self, failure: &RequestError) {
         let kind = failure.kind();
-        self.metrics.failed("leases", kind);
-        if self.trouble.replace(kind) == Some(kind) {
+        self.metrics.record_error("leases", kind);
+        if self.last_error.replace(kind) == Some(kind) {
             return;
         }
         let (namespace, lease) = (&self.namespace, &self.name);
@@ -182,6 +182,6 @@ impl Lease {
     }
 }
 
-fn bytes(value: &Value) -> Vec<u8> {
+fn json_bytes(value: &Value) -> Vec<u8> {
     value.to_string().into_bytes()
 }

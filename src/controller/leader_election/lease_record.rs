@@ -14,30 +14,30 @@ const DURATION_MAX: Duration = Duration::from_secs(300);
 /// What a node knows of the lease.
 #[derive(Debug)]
 pub(crate) struct Election {
-    me: String,
+    identity: String,
     duration: Duration,
     /// What the lease said when it changed last, and since when.
-    seen: Option<(Value, Instant)>,
+    observed: Option<(Value, Instant)>,
 }
 
 impl Election {
-    /// `me` is a name that no other process has.
-    pub(crate) fn new(me: String, duration: Duration) -> Self {
+    /// `identity` is a name that no other process has.
+    pub(crate) fn new(identity: String, duration: Duration) -> Self {
         Self {
-            me,
+            identity,
             duration,
-            seen: None,
+            observed: None,
         }
     }
 
     /// Whether this node may write itself into `lease`, as it is `now`.
-    pub(crate) fn may_take(&mut self, lease: &Value, now: Instant) -> bool {
+    pub(crate) fn can_acquire(&mut self, lease: &Value, now: Instant) -> bool {
         let spec = &lease["spec"];
-        let since = match &self.seen {
+        let since = match &self.observed {
             Some((seen, since)) if seen == spec => *since,
             _ => now,
         };
-        self.seen = Some((spec.clone(), since));
+        self.observed = Some((spec.clone(), since));
         let seconds = spec["leaseDurationSeconds"].as_u64().unwrap_or_default();
         let duration = Duration::from_secs(seconds).min(DURATION_MAX);
         self.is_mine(lease) || holder(lease).is_none() || now.duration_since(since) >= duration
@@ -45,11 +45,11 @@ impl Election {
 
     /// Whether `lease` names this node.
     pub(crate) fn is_mine(&self, lease: &Value) -> bool {
-        holder(lease) == Some(&self.me)
+        holder(lease) == Some(&self.identity)
     }
 
     /// `lease` with this node as its holder, renewed at `time`.
-    pub(crate) fn taken(&self, mut lease: Value, time: &str) -> Value {
+    pub(crate) fn acquire(&self, mut lease: Value, time: &str) -> Value {
         let spec = &lease["spec"];
         let transitions = spec["leaseTransitions"].as_u64().unwrap_or_default();
         let (acquired, transitions) = match &spec["acquireTime"] {
@@ -57,7 +57,7 @@ impl Election {
             _ => (time.to_owned(), transitions + 1),
         };
         lease["spec"] = json!({
-            "holderIdentity": self.me,
+            "holderIdentity": self.identity,
             "leaseDurationSeconds": self.duration.as_secs().max(1),
             "acquireTime": acquired,
             "renewTime": time,
@@ -67,7 +67,7 @@ impl Election {
     }
 
     /// `lease` without a holder, so that the next one need not wait.
-    pub(crate) fn given_up(mut lease: Value, time: &str) -> Value {
+    pub(crate) fn release(mut lease: Value, time: &str) -> Value {
         lease["spec"] = json!({
             "leaseDurationSeconds": 1,
             "acquireTime": time,
@@ -92,44 +92,44 @@ mod tests {
 
     const DURATION: Duration = Duration::from_secs(15);
 
-    fn election(me: &str) -> Election {
-        Election::new(me.to_owned(), DURATION)
+    fn election(identity: &str) -> Election {
+        Election::new(identity.to_owned(), DURATION)
     }
 
     #[test]
     fn a_lease_is_taken_when_it_has_not_changed_for_its_duration() {
         let (a, mut b) = (election("a"), election("b"));
         let start = now();
-        let lease = a.taken(json!({}), "1");
-        assert!(!b.may_take(&lease, start));
-        assert!(!b.may_take(&lease, start + DURATION - Duration::from_millis(1)));
+        let lease = a.acquire(json!({}), "1");
+        assert!(!b.can_acquire(&lease, start));
+        assert!(!b.can_acquire(&lease, start + DURATION - Duration::from_millis(1)));
         // Renewed: whatever the times in it say, it is new to whoever looks.
-        let lease = a.taken(lease, "2");
-        assert!(!b.may_take(&lease, start + DURATION));
-        assert!(!b.may_take(&lease, start + DURATION * 2 - Duration::from_millis(1)));
-        assert!(b.may_take(&lease, start + DURATION * 2));
+        let lease = a.acquire(lease, "2");
+        assert!(!b.can_acquire(&lease, start + DURATION));
+        assert!(!b.can_acquire(&lease, start + DURATION * 2 - Duration::from_millis(1)));
+        assert!(b.can_acquire(&lease, start + DURATION * 2));
     }
 
     #[test]
     fn a_lease_that_was_given_up_is_free_at_once() {
         let (a, mut b) = (election("a"), election("b"));
-        let lease = a.taken(json!({"metadata": {"resourceVersion": "7"}}), "1");
-        assert!(!b.may_take(&lease, now()));
-        let lease = Election::given_up(lease, "2");
-        assert!(b.may_take(&lease, now()));
+        let lease = a.acquire(json!({"metadata": {"resourceVersion": "7"}}), "1");
+        assert!(!b.can_acquire(&lease, now()));
+        let lease = Election::release(lease, "2");
+        assert!(b.can_acquire(&lease, now()));
         assert_eq!(lease["metadata"]["resourceVersion"], "7");
     }
 
     #[test]
     fn who_renews_a_lease_does_not_acquire_it_again() {
         let (mut a, b) = (election("a"), election("b"));
-        let lease = a.taken(json!({}), "1");
-        assert!(a.may_take(&lease, now()));
-        let lease = a.taken(lease, "2");
+        let lease = a.acquire(json!({}), "1");
+        assert!(a.can_acquire(&lease, now()));
+        let lease = a.acquire(lease, "2");
         assert_eq!(lease["spec"]["acquireTime"], "1");
         assert_eq!(lease["spec"]["renewTime"], "2");
         assert_eq!(lease["spec"]["leaseTransitions"], 1);
-        let lease = b.taken(lease, "3");
+        let lease = b.acquire(lease, "3");
         assert_eq!(lease["spec"]["acquireTime"], "3");
         assert_eq!(lease["spec"]["leaseTransitions"], 2);
     }
@@ -139,7 +139,7 @@ mod tests {
         let mut b = election("b");
         let lease = json!({"spec": {"holderIdentity": "a", "leaseDurationSeconds": 1_000_000_000}});
         let start = now();
-        assert!(!b.may_take(&lease, start));
-        assert!(b.may_take(&lease, start + DURATION_MAX));
+        assert!(!b.can_acquire(&lease, start));
+        assert!(b.can_acquire(&lease, start + DURATION_MAX));
     }
 }

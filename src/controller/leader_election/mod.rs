@@ -6,4 +6,4 @@
 mod elector;
 mod lease_record;
 
-pub(crate) use elector::{Lease, Tenure};
+pub(crate) use elector::{Elector, LeaderUntil};

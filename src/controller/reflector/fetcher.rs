@@ -15,10 +15,10 @@ use tokio::time::sleep;
 use weir_kubernetes::{Kind, Manifest, Name};
 use weir_telemetry::log::warn;
 
-use super::source::{Change, Fetch, Source, kept, selector};
-use crate::client::{Api, Failure, requests};
+use super::source::{SourceEvent, Fetch, WatchSource, normalize, field_selector};
+use crate::client::{Api, RequestError, requests};
 use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
+use crate::options::Timing;
 
 /// The most concurrent requests.
 const REQUESTS_MAX: usize = 16;
@@ -28,13 +28,13 @@ const FETCHES_MAX: usize = 1024;
 
 pub(crate) struct Fetcher {
     pub(crate) api: Api,
-    pub(crate) pace: Pace,
+    pub(crate) timing: Timing,
     pub(crate) metrics: Arc<ApiserverMetrics>,
-    pub(crate) news: mpsc::Sender<(Source, Change)>,
+    pub(crate) events: mpsc::Sender<(WatchSource, SourceEvent)>,
 }
 
 #[derive(Deserialize)]
-struct List {
+struct ObjectList {
     items: Option<Vec<Value>>,
 }
 
@@ -46,36 +46,36 @@ impl Fetcher {
         let perform = |fetch: Fetch| async move {
             let (source, name, failures) = (fetch.source, fetch.name, fetch.failures);
             if failures > 0 {
-                let wait = this.pace.retry_min.saturating_mul(1 << (failures - 1).min(16));
-                sleep(wait.min(this.pace.retry_max)).await;
+                let wait = this.timing.retry_min.saturating_mul(1 << (failures - 1).min(16));
+                sleep(wait.min(this.timing.retry_max)).await;
             }
             let _permit = permits.acquire().await;
             let outcome = this.fetch(source.kind, &name).await;
             let was_failing = is_failing.swap(outcome.is_err(), Relaxed);
             let change = match outcome {
-                Ok(object) => Change::Fetched(name, object),
+                Ok(object) => SourceEvent::Fetched(name, object),
                 Err(failure) => {
                     let objects = source.kind.resource().plural;
-                    this.metrics.failed(objects, failure.kind());
+                    this.metrics.record_error(objects, failure.kind());
                     if !was_failing {
                         warn!(objects, %name, %failure, "failed to fetch a referenced resource; retrying");
                     }
-                    sleep(failure.retry_after().min(this.pace.retry_max)).await;
-                    Change::FetchFailed(name)
+                    sleep(failure.retry_after().min(this.timing.retry_max)).await;
+                    SourceEvent::FetchFailed(name)
                 }
             };
-            let _ = this.news.send((source, change)).await;
+            let _ = this.events.send((source, change)).await;
         };
         let fetches = stream::poll_fn(|context| fetches.poll_recv(context));
         fetches.for_each_concurrent(FETCHES_MAX, perform).await;
     }
 
-    async fn fetch(&self, kind: Kind, name: &Name) -> Result<Option<Manifest>, Failure> {
+    async fn fetch(&self, kind: Kind, name: &Name) -> Result<Option<Manifest>, RequestError> {
         let by_name = format!("metadata.name={}", name.name);
-        let fields = selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}"));
+        let fields = field_selector(kind).map_or(by_name.clone(), |watched| format!("{by_name},{watched}"));
         let request = requests(kind, Some(&name.namespace)).list(&ListParams::default().fields(&fields))?;
-        let items = self.api.ask::<List>(request).await?.items.into_iter().flatten();
-        let mut objects = items.filter_map(|object| kept(kind, object));
+        let items = self.api.call::<ObjectList>(request).await?.items.into_iter().flatten();
+        let mut objects = items.filter_map(|object| normalize(kind, object));
         Ok(objects.find(|(found, _)| found == name).map(|(_, object)| object))
     }
 }

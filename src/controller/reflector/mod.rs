@@ -17,9 +17,9 @@ mod store;
 mod watcher;
 
 pub(crate) use fetcher::Fetcher;
-pub(crate) use object_cache::{CopyFile, checksum_of};
-pub(crate) use publisher::{Loader, NEWS_MAX, OnReferences};
-pub(crate) use source::{Source, name};
-pub use store::Standing;
-pub(crate) use store::{Known, Mirror};
-pub(crate) use watcher::Follower;
+pub(crate) use object_cache::{ObjectCache, checksum_of};
+pub(crate) use publisher::{ReferenceLoader, EVENTS_MAX, ReferencesFn};
+pub(crate) use source::{WatchSource, name};
+pub use store::SyncState;
+pub(crate) use store::{Snapshot, Store};
+pub(crate) use watcher::Watcher;

@@ -15,25 +15,25 @@ use sha2::{Digest as _, Sha256};
 use thiserror::Error;
 use weir_kubernetes::{Kind, Manifest, Objects};
 
-use super::source::kept;
+use super::source::normalize;
 
 /// Begins the first line, which ends with the checksum of all others. Another form gets another number.
-const HEAD: &str = "weir kubernetes objects 1 ";
+const HEADER_PREFIX: &str = "weir kubernetes objects 1 ";
 
 /// Largest file. More objects than this take longer to read than an API server is away.
 const BYTES_MAX: u64 = 1 << 30;
 
 /// Where the copy is.
 #[derive(Clone, Debug)]
-pub(crate) struct CopyFile(pub(crate) PathBuf);
+pub(crate) struct ObjectCache(pub(crate) PathBuf);
 
 /// Why a copy was not written, or not read.
 #[derive(Debug, Error)]
-pub(crate) enum CopyError {
+pub(crate) enum CacheError {
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("not an object cache file, or unsupported format version")]
-    Strange,
+    UnknownFormat,
     #[error("object cache checksum mismatch")]
     Checksum,
     #[error("malformed object cache: {0}")]
@@ -42,28 +42,28 @@ pub(crate) enum CopyError {
     TooLarge,
 }
 
-impl CopyFile {
+impl ObjectCache {
     /// What was written last; `None` where nothing was.
-    pub(crate) fn read(&self) -> Result<Option<Objects>, CopyError> {
-        let about = match fs::metadata(&self.0) {
+    pub(crate) fn read(&self) -> Result<Option<Objects>, CacheError> {
+        let metadata = match fs::metadata(&self.0) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            about => about?,
+            metadata => metadata?,
         };
-        if about.len() > BYTES_MAX {
-            return Err(CopyError::TooLarge);
+        if metadata.len() > BYTES_MAX {
+            return Err(CacheError::TooLarge);
         }
         let bytes = fs::read(&self.0)?;
-        let end = memchr::memchr(b'\n', &bytes).ok_or(CopyError::Strange)?;
+        let end = memchr::memchr(b'\n', &bytes).ok_or(CacheError::UnknownFormat)?;
         let (head, body) = (&bytes[..end], &bytes[end + 1..]);
-        let checksum = head.strip_prefix(HEAD.as_bytes()).ok_or(CopyError::Strange)?;
+        let checksum = head.strip_prefix(HEADER_PREFIX.as_bytes()).ok_or(CacheError::UnknownFormat)?;
         if checksum != checksum_of(body).as_bytes() {
-            return Err(CopyError::Checksum);
+            return Err(CacheError::Checksum);
         }
         let mut by_kind: BTreeMap<String, Vec<Manifest>> = serde_json::from_slice(body)?;
         let mut objects = Objects::default();
         for kind in Kind::ALL {
             let of_kind = by_kind.remove(kind.resource().kind).unwrap_or_default();
-            for (name, object) in of_kind.iter().filter_map(|object| kept(kind, object.to_value())) {
+            for (name, object) in of_kind.iter().filter_map(|object| normalize(kind, object.to_value())) {
                 objects.insert(kind, name, object);
             }
         }
@@ -71,19 +71,19 @@ impl CopyFile {
     }
 
     /// Puts `objects` in the place of what was written before, once they are on the disk.
-    pub(crate) fn write(&self, objects: &Objects) -> Result<(), CopyError> {
+    pub(crate) fn write(&self, objects: &Objects) -> Result<(), CacheError> {
         let by_kind = Kind::ALL.into_iter().map(|kind| {
-            let objects: Vec<_> = objects.of(kind).map(|(_, object)| object).collect();
+            let objects: Vec<_> = objects.iter(kind).map(|(_, object)| object).collect();
             (kind.resource().kind, objects)
         });
         let body = serde_json::to_vec(&by_kind.collect::<BTreeMap<_, _>>())?;
-        let head = format!("{HEAD}{}\n", checksum_of(&body));
+        let head = format!("{HEADER_PREFIX}{}\n", checksum_of(&body));
         if (head.len() + body.len()) as u64 > BYTES_MAX {
-            return Err(CopyError::TooLarge);
+            return Err(CacheError::TooLarge);
         }
-        let mut draft = self.0.clone().into_os_string();
-        draft.push(".new");
-        match fs::remove_file(&draft) {
+        let mut temp = self.0.clone().into_os_string();
+        temp.push(".new");
+        match fs::remove_file(&temp) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
             _ => {}
         }
@@ -92,11 +92,11 @@ impl CopyFile {
             .write(true)
             .create_new(true)
             .mode(0o600)
-            .open(&draft)?;
+            .open(&temp)?;
         file.write_all(head.as_bytes())?;
         file.write_all(&body)?;
         file.sync_all()?;
-        fs::rename(&draft, &self.0)?;
+        fs::rename(&temp, &self.0)?;
         // The new name has to be on the disk as well.
         let folder = self.0.parent().filter(|folder| !folder.as_os_str().is_empty());
         File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
@@ -122,7 +122,7 @@ mod tests {
         for kind in [Kind::HttpRoute, Kind::Secret, Kind::Namespace] {
             let object =
                 json!({"metadata": {"name": "a", "resourceVersion": version}, "data": {"b": "c\nd"}});
-            let (name, object) = kept(kind, object).unwrap();
+            let (name, object) = normalize(kind, object).unwrap();
             objects.insert(kind, name, object);
         }
         objects
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn what_is_read_is_what_was_written_last() {
         let folder = tempfile::tempdir().unwrap();
-        let copy = CopyFile(folder.path().join("objects"));
+        let copy = ObjectCache(folder.path().join("objects"));
         assert_eq!(copy.read().unwrap(), None);
         copy.write(&objects("1")).unwrap();
         // What a writer left that was stopped is in nobody's way.
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_file_that_is_not_whole_is_not_read() {
         let folder = tempfile::tempdir().unwrap();
-        let copy = CopyFile(folder.path().join("objects"));
+        let copy = ObjectCache(folder.path().join("objects"));
         copy.write(&objects("1")).unwrap();
         let bytes = fs::read(&copy.0).unwrap();
         for end in [0, 10, bytes.len() / 2, bytes.len() - 1] {
@@ -156,12 +156,12 @@ mod tests {
         let mut changed = bytes.clone();
         *changed.last_mut().unwrap() ^= 1;
         fs::write(&copy.0, &changed).unwrap();
-        assert!(matches!(copy.read(), Err(CopyError::Checksum)));
+        assert!(matches!(copy.read(), Err(CacheError::Checksum)));
         fs::write(&copy.0, [b"x", &bytes[..]].concat()).unwrap();
-        assert!(matches!(copy.read(), Err(CopyError::Strange)));
-        assert!(CopyFile(folder.path().to_owned()).read().is_err());
+        assert!(matches!(copy.read(), Err(CacheError::UnknownFormat)));
+        assert!(ObjectCache(folder.path().to_owned()).read().is_err());
         assert!(
-            CopyFile(folder.path().join("no/folder"))
+            ObjectCache(folder.path().join("no/folder"))
                 .write(&objects("1"))
                 .is_err()
         );

@@ -11,60 +11,60 @@ use tokio::time::{sleep, sleep_until};
 use weir_kubernetes::Objects;
 use weir_telemetry::log::{error, info, warn};
 
-use super::object_cache::CopyFile;
+use super::object_cache::ObjectCache;
 use super::reference_tracker::Key;
-use super::source::{Change, Fetch, Source};
-use super::store::{Known, Mirror, References, Standing};
+use super::source::{SourceEvent, Fetch, WatchSource};
+use super::store::{Snapshot, Store, References, SyncState};
 use crate::clock::now;
 use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
+use crate::options::Timing;
 
 /// News that wait to be put together. Who has more waits as well.
-pub(crate) const NEWS_MAX: usize = 256;
+pub(crate) const EVENTS_MAX: usize = 256;
 
 /// The longest time that an update waits for the Secrets and `ConfigMap`s that it newly refers to. Applied without them, it would
 /// briefly close routes or listeners.
-const LOADING_MAX: Duration = Duration::from_secs(2);
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Loads the objects that are referenced.
-pub(crate) struct Loader {
-    pub(crate) references: OnReferences,
+pub(crate) struct ReferenceLoader {
+    pub(crate) references: ReferencesFn,
     pub(crate) fetches: mpsc::UnboundedSender<Fetch>,
 }
 
 /// Returns the Secrets and `ConfigMap`s that the objects refer to.
-pub(crate) type OnReferences = Box<dyn Fn(&Objects) -> BTreeSet<Key> + Send>;
+pub(crate) type ReferencesFn = Box<dyn Fn(&Objects) -> BTreeSet<Key> + Send>;
 
 /// Takes in `news`, and publishes what is `known` by them.
-pub(crate) async fn gather(
-    (mut mirror, loader): (Mirror, Loader),
-    mut news: mpsc::Receiver<(Source, Change)>,
-    known: watch::Sender<Arc<Known>>,
-    copy: Option<CopyFile>,
-    pace: Pace,
+pub(crate) async fn publish(
+    (mut store, loader): (Store, ReferenceLoader),
+    mut events: mpsc::Receiver<(WatchSource, SourceEvent)>,
+    snapshots: watch::Sender<Arc<Snapshot>>,
+    cache: Option<ObjectCache>,
+    timing: Timing,
     metrics: Arc<ApiserverMetrics>,
 ) {
     let mut held_until = None;
-    let mut patience = pin!(sleep(pace.patience));
-    let mut some = Vec::new();
+    let mut sync_timeout = pin!(sleep(timing.sync_timeout));
+    let mut batch = Vec::new();
     // Where only statuses have changed, thousands of which are written one after the other, there is time.
-    let (mut said, mut statuses) = (None, None);
+    let (mut generation, mut status_deadline) = (None, None);
     loop {
         tokio::select! {
-            count = news.recv_many(&mut some, NEWS_MAX) => if count == 0 { return },
-            () = sleep_until(statuses.unwrap_or_else(now)), if statuses.is_some() => (said, statuses) = (None, None),
-            () = &mut patience, if !mirror.is_settled() => settle(&mut mirror, copy.clone(), &*loader.references).await,
+            count = events.recv_many(&mut batch, EVENTS_MAX) => if count == 0 { return },
+            () = sleep_until(status_deadline.unwrap_or_else(now)), if status_deadline.is_some() => (generation, status_deadline) = (None, None),
+            () = &mut sync_timeout, if !store.is_wait_over() => end_initial_sync(&mut store, cache.clone(), &*loader.references).await,
             () = sleep_until(held_until.unwrap_or_else(now)), if held_until.is_some() => {}
         }
-        let was_followed = mirror.is_followed();
+        let was_watching = store.is_watching();
         let mut reason = None;
-        for (source, change) in some.drain(..) {
-            if let Change::Lost(failure) = &change {
+        for (source, change) in batch.drain(..) {
+            if let SourceEvent::Disconnected(failure) = &change {
                 reason = Some((source.kind.resource().plural, failure.clone()));
             }
-            mirror.take(&source, change);
+            store.apply(&source, change);
         }
-        match (was_followed, mirror.is_followed(), reason) {
+        match (was_watching, store.is_watching(), reason) {
             (true, false, Some((objects, failure))) => warn!(
                 objects,
                 %failure,
@@ -73,39 +73,39 @@ pub(crate) async fn gather(
             (false, true, _) => info!("all watches have recovered"),
             _ => {}
         }
-        metrics.set_forbidden(mirror.forbidden());
-        for fetch in mirror.start_fetches(&*loader.references) {
+        metrics.set_forbidden(store.forbidden());
+        for fetch in store.start_fetches(&*loader.references) {
             let _ = loader.fetches.send(fetch);
         }
-        let footing = mirror.footing();
-        let is_held = mirror.is_loading() && held_until.is_none_or(|until| now() < until);
-        held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + LOADING_MAX));
-        if !is_held && footing.standing != Standing::Waiting && known.borrow().footing != footing {
-            let is_news = said != Some(mirror.said()) || known.borrow().footing.standing != footing.standing;
-            if is_news {
-                said = Some(mirror.said());
-                known.send_replace(Arc::new(mirror.known()));
+        let meta = store.meta();
+        let is_held = store.is_loading() && held_until.is_none_or(|until| now() < until);
+        held_until = is_held.then(|| held_until.unwrap_or_else(|| now() + FETCH_WAIT_MAX));
+        if !is_held && meta.sync_state != SyncState::Waiting && snapshots.borrow().meta != meta {
+            let is_changed = generation != Some(store.generation()) || snapshots.borrow().meta.sync_state != meta.sync_state;
+            if is_changed {
+                generation = Some(store.generation());
+                snapshots.send_replace(Arc::new(store.snapshot()));
             }
-            statuses = (!is_news).then(|| statuses.unwrap_or_else(|| now() + pace.statuses));
+            status_deadline = (!is_changed).then(|| status_deadline.unwrap_or_else(|| now() + timing.status_delay));
         }
         // What changes together is handed over together.
-        sleep(pace.gather).await;
+        sleep(timing.batch_delay).await;
     }
 }
 
 /// The API server was waited for long enough.
-async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: References<'_>) {
-    let missing: Vec<_> = mirror.missing().map(|one| one.kind.resource().plural).collect();
+async fn end_initial_sync(store: &mut Store, cache: Option<ObjectCache>, references: References<'_>) {
+    let missing: Vec<_> = store.unlisted().map(|one| one.kind.resource().plural).collect();
     let missing = if missing.is_empty() {
         "referenced secrets and configmaps".to_owned()
     } else {
         missing.join(", ")
     };
-    let found = match copy {
+    let found = match cache {
         None => None,
-        Some(copy) => {
-            let path = copy.0.display().to_string();
-            match spawn_blocking(move || copy.read()).await {
+        Some(cache) => {
+            let path = cache.0.display().to_string();
+            match spawn_blocking(move || cache.read()).await {
                 Ok(Ok(found)) => found,
                 Ok(Err(error)) => {
                     error!(path, %error, "ignoring invalid object cache");
@@ -118,18 +118,18 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
             }
         }
     };
-    mirror.settle(found.as_ref(), references);
-    match mirror.footing().standing {
-        Standing::Synced => warn!(
+    store.end_initial_sync(found.as_ref(), references);
+    match store.meta().sync_state {
+        SyncState::Synced => warn!(
             missing,
             "access to these resources is forbidden; continuing without them"
         ),
-        Standing::Copy => warn!(missing, "failed to list these resources; using the object cache"),
-        Standing::Waiting if !mirror.forbidden().is_empty() => error!(
+        SyncState::Cached => warn!(missing, "failed to list these resources; using the object cache"),
+        SyncState::Waiting if !store.forbidden().is_empty() => error!(
             missing,
             "access to required resources is forbidden; this node is not ready until it can list them"
         ),
-        Standing::Waiting => error!(
+        SyncState::Waiting => error!(
             missing,
             "failed to list these resources and no object cache is available; this node is not ready until they are listed"
         ),
@@ -137,26 +137,26 @@ async fn settle(mirror: &mut Mirror, copy: Option<CopyFile>, references: Referen
 }
 
 /// Keeps what the API server told on disk.
-pub(crate) async fn keep_copy(mut known: watch::Receiver<Arc<Known>>, copy: Option<CopyFile>, pace: Pace) {
-    let Some(copy) = copy else {
+pub(crate) async fn update_cache(mut snapshots: watch::Receiver<Arc<Snapshot>>, cache: Option<ObjectCache>, timing: Timing) {
+    let Some(cache) = cache else {
         return std::future::pending().await;
     };
-    let (mut edition, mut is_troubled) = (None, false);
-    while known.changed().await.is_ok() {
-        let now = Arc::clone(&known.borrow_and_update());
-        if now.footing.standing != Standing::Synced || edition == Some(now.footing.edition) {
+    let (mut revision, mut is_failing) = (None, false);
+    while snapshots.changed().await.is_ok() {
+        let snapshot = Arc::clone(&snapshots.borrow_and_update());
+        if snapshot.meta.sync_state != SyncState::Synced || revision == Some(snapshot.meta.revision) {
             continue;
         }
-        edition = Some(now.footing.edition);
-        let file = copy.clone();
+        revision = Some(snapshot.meta.revision);
+        let file = cache.clone();
         let outcome =
-            spawn_blocking(move || file.write(&now.objects).map_err(|error| error.to_string())).await;
+            spawn_blocking(move || file.write(&snapshot.objects).map_err(|error| error.to_string())).await;
         let outcome = outcome.unwrap_or_else(|error| Err(error.to_string()));
-        if !is_troubled && let Err(error) = &outcome {
-            let path = copy.0.display();
+        if !is_failing && let Err(error) = &outcome {
+            let path = cache.0.display();
             error!(%path, %error, "failed to write the object cache; this node cannot restart during an API server outage");
         }
-        is_troubled = outcome.is_err();
-        sleep(pace.copy).await;
+        is_failing = outcome.is_err();
+        sleep(timing.cache_interval).await;
     }
 }

@@ -13,22 +13,22 @@ const STARTUP_FAILURES_MAX: u32 = 5;
 pub(crate) type Key = (Kind, Name);
 
 #[derive(Debug, Default)]
-pub(crate) struct Referenced {
-    states: BTreeMap<Key, State>,
+pub(crate) struct ReferenceTracker {
+    states: BTreeMap<Key, FetchState>,
     in_flight: BTreeSet<Key>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct FetchState {
     /// A fetch has succeeded, even if only to find that the object does not exist.
-    is_known: bool,
+    is_loaded: bool,
     /// No change was seen since the last fetch began.
     is_fresh: bool,
     /// Consecutive failed fetches.
     failures: u32,
 }
 
-impl Referenced {
+impl ReferenceTracker {
     /// Replaces the set of referenced objects. Returns those that are no longer in it.
     pub(crate) fn replace(&mut self, keys: BTreeSet<Key>) -> Vec<Key> {
         let mut previous = std::mem::take(&mut self.states);
@@ -56,28 +56,28 @@ impl Referenced {
     /// Marks the objects that need a fetch as in flight, and returns them with their failure counts. Only `is_watched` objects are
     /// fetched, because a change after the fetch would otherwise be missed.
     pub(crate) fn start_fetches(&mut self, is_watched: impl Fn(&Key) -> bool) -> Vec<(Key, u32)> {
-        let mut due = Vec::new();
+        let mut pending = Vec::new();
         for (key, state) in &mut self.states {
             if !state.is_fresh && is_watched(key) && self.in_flight.insert(key.clone()) {
                 state.is_fresh = true;
-                due.push((key.clone(), state.failures));
+                pending.push((key.clone(), state.failures));
             }
         }
-        due
+        pending
     }
 
     /// Notes a successful fetch. Returns whether the object is still referenced.
-    pub(crate) fn fetched(&mut self, key: &Key) -> bool {
+    pub(crate) fn record_success(&mut self, key: &Key) -> bool {
         self.in_flight.remove(key);
         let Some(state) = self.states.get_mut(key) else {
             return false;
         };
-        (state.is_known, state.failures) = (true, 0);
+        (state.is_loaded, state.failures) = (true, 0);
         true
     }
 
     /// Notes a failed fetch, which is then due again.
-    pub(crate) fn failed(&mut self, key: &Key) {
+    pub(crate) fn record_failure(&mut self, key: &Key) {
         self.in_flight.remove(key);
         if let Some(state) = self.states.get_mut(key) {
             (state.is_fresh, state.failures) = (false, state.failures.saturating_add(1));
@@ -85,21 +85,21 @@ impl Referenced {
     }
 
     /// The objects that have never been fetched.
-    pub(crate) fn unknown(&self) -> impl Iterator<Item = &Key> {
-        let unknown = self.states.iter().filter(|(_, state)| !state.is_known);
-        unknown.map(|(key, _)| key)
+    pub(crate) fn unloaded(&self) -> impl Iterator<Item = &Key> {
+        let unloaded = self.states.iter().filter(|(_, state)| !state.is_loaded);
+        unloaded.map(|(key, _)| key)
     }
 
     /// The objects that a starting node waits for.
     pub(crate) fn awaited(&self) -> impl Iterator<Item = &Key> {
-        self.unknown()
+        self.unloaded()
             .filter(|key| self.states[*key].failures < STARTUP_FAILURES_MAX)
     }
 
     /// Whether the first fetch of a newly referenced object is in flight.
     pub(crate) fn is_loading(&self) -> bool {
         let mut states = self.in_flight.iter().filter_map(|key| self.states.get(key));
-        states.any(|state| !state.is_known && state.failures == 0)
+        states.any(|state| !state.is_loaded && state.failures == 0)
     }
 }
 
@@ -107,37 +107,37 @@ impl Referenced {
 mod tests {
     use super::*;
 
-    fn one() -> (Referenced, Key) {
+    fn one_secret() -> (ReferenceTracker, Key) {
         let key = (Kind::Secret, Name::new("shop", "tls"));
-        let mut referenced = Referenced::default();
-        referenced.replace([key.clone()].into());
-        (referenced, key)
+        let mut tracker = ReferenceTracker::default();
+        tracker.replace([key.clone()].into());
+        (tracker, key)
     }
 
     #[test]
     fn a_change_during_a_fetch_causes_another_one_afterwards() {
-        let (mut referenced, key) = one();
-        assert_eq!(referenced.start_fetches(|_| false), []);
-        assert_eq!(referenced.start_fetches(|_| true).len(), 1);
-        referenced.invalidate(&key);
-        assert_eq!(referenced.start_fetches(|_| true), []);
-        assert!(referenced.fetched(&key));
-        assert_eq!(referenced.start_fetches(|_| true).len(), 1);
-        assert!(referenced.fetched(&key));
-        assert_eq!(referenced.start_fetches(|_| true), []);
+        let (mut tracker, key) = one_secret();
+        assert_eq!(tracker.start_fetches(|_| false), []);
+        assert_eq!(tracker.start_fetches(|_| true).len(), 1);
+        tracker.invalidate(&key);
+        assert_eq!(tracker.start_fetches(|_| true), []);
+        assert!(tracker.record_success(&key));
+        assert_eq!(tracker.start_fetches(|_| true).len(), 1);
+        assert!(tracker.record_success(&key));
+        assert_eq!(tracker.start_fetches(|_| true), []);
     }
 
     #[test]
     fn an_object_that_cannot_be_fetched_blocks_neither_updates_nor_startup() {
-        let (mut referenced, key) = one();
+        let (mut tracker, key) = one_secret();
         for failures in 0..STARTUP_FAILURES_MAX {
-            assert_eq!(referenced.start_fetches(|_| true), [(key.clone(), failures)]);
+            assert_eq!(tracker.start_fetches(|_| true), [(key.clone(), failures)]);
             assert_eq!(
-                (referenced.is_loading(), referenced.awaited().count()),
+                (tracker.is_loading(), tracker.awaited().count()),
                 (failures == 0, 1)
             );
-            referenced.failed(&key);
+            tracker.record_failure(&key);
         }
-        assert_eq!(referenced.awaited().count(), 0);
+        assert_eq!(tracker.awaited().count(), 0);
     }
 }

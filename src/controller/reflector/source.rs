@@ -9,22 +9,22 @@ use crate::client::api_version;
 
 /// What one list and its watch tell of: a kind, everywhere or in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Source {
+pub(crate) struct WatchSource {
     pub(crate) kind: Kind,
     pub(crate) namespace: Option<String>,
 }
 
-impl Source {
+impl WatchSource {
     /// All that is to be heard: `namespaces` only, where there are any, and for Services `own`, where Weir's are.
-    pub(crate) fn all(namespaces: &[String], own: &str) -> BTreeSet<Self> {
+    pub(crate) fn all(namespaces: &[String], local: &str) -> BTreeSet<Self> {
         let mut sources = BTreeSet::new();
         for kind in Kind::ALL {
             let source = |namespace| Self { kind, namespace };
             if namespaces.is_empty() || !kind.resource().is_namespaced {
                 sources.insert(source(None));
             } else {
-                let own = (kind == Kind::Service).then(|| own.to_owned());
-                sources.extend(namespaces.iter().cloned().chain(own).map(Some).map(source));
+                let local = (kind == Kind::Service).then(|| local.to_owned());
+                sources.extend(namespaces.iter().cloned().chain(local).map(Some).map(source));
             }
         }
         sources
@@ -47,15 +47,15 @@ impl Source {
         )
     }
 
-    pub(super) fn tells_of(&self, name: &Name) -> bool {
+    pub(super) fn covers(&self, name: &Name) -> bool {
         let namespace = self.namespace.as_deref();
         namespace.is_none_or(|namespace| namespace == name.namespace)
     }
 }
 
-/// News from a [`Source`].
+/// News from a [`WatchSource`].
 #[derive(Debug)]
-pub(crate) enum Change {
+pub(crate) enum SourceEvent {
     /// All that there is. For a kind that is loaded by reference it is empty, and means that changes may have been missed.
     Listed(Vec<(Name, Manifest)>),
     /// There is an object, new or changed.
@@ -69,11 +69,11 @@ pub(crate) enum Change {
     /// An object is gone.
     Deleted(Name),
     /// The API server does not know the kind.
-    Unknown,
+    NotInstalled,
     /// Changes are heard from here on.
-    Followed,
+    Watching,
     /// Changes are not heard for now, and why.
-    Lost(String),
+    Disconnected(String),
     /// This node has no right to hear of it.
     Forbidden,
 }
@@ -86,7 +86,7 @@ pub(crate) fn name(object: &Value) -> Option<Name> {
 }
 
 /// An object of `kind` as it is kept: a list leaves out what kind it is, and who wrote which field is half of many objects.
-pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
+pub(crate) fn normalize(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
     let name = name(&object)?;
     object["apiVersion"] = json!(api_version(kind));
     object["kind"] = json!(kind.resource().kind);
@@ -99,14 +99,14 @@ pub(crate) fn kept(kind: Kind, mut object: Value) -> Option<(Name, Manifest)> {
 }
 
 /// The field selector for objects of `kind`. It excludes Helm's release Secrets, which change often and are never referenced.
-pub(crate) fn selector(kind: Kind) -> Option<String> {
+pub(crate) fn field_selector(kind: Kind) -> Option<String> {
     (kind == Kind::Secret).then(|| "type!=helm.sh/release.v1".to_owned())
 }
 
 /// One object to fetch.
 #[derive(Debug)]
 pub(crate) struct Fetch {
-    pub(crate) source: Source,
+    pub(crate) source: WatchSource,
     pub(crate) name: Name,
     /// Consecutive failures so far.
     pub(crate) failures: u32,

@@ -7,179 +7,179 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weir_kubernetes::{Kind, Manifest, Name, Objects};
 
-use super::reference_tracker::{Key, Referenced};
-use super::source::{Change, Fetch, Source};
+use super::reference_tracker::{Key, ReferenceTracker};
+use super::source::{SourceEvent, Fetch, WatchSource};
 
 /// Returns the Secrets and `ConfigMap`s that the objects refer to.
 pub(crate) type References<'r> = &'r dyn Fn(&Objects) -> BTreeSet<Key>;
 
 /// How well a source is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Grasp {
+enum SourceState {
     /// It has told nothing.
-    Unheard,
+    Unlisted,
     /// It has told nothing, since this node has no right to it.
     Forbidden,
     /// It is known as it was some time ago.
-    Lost,
+    Stale,
     /// It is known as it is.
-    Followed,
+    Watching,
 }
 
-impl Grasp {
+impl SourceState {
     /// Whether the source has been listed at least once.
     fn is_listed(self) -> bool {
-        matches!(self, Self::Lost | Self::Followed)
+        matches!(self, Self::Stale | Self::Watching)
     }
 }
 
 /// What the objects that are in use rest on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum SyncState {
     /// None are in use: the API server has not told of all of them.
     #[default]
     Waiting,
     /// The copy on disk, in whole or in part.
-    Copy,
+    Cached,
     /// What the API server told.
     Synced,
 }
 
 /// All objects at one time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct Snapshot {
     pub(crate) objects: Objects,
-    pub(crate) footing: Footing,
+    pub(crate) meta: SnapshotMeta,
 }
 
 /// Which objects these are, and how well they are known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Footing {
+pub(crate) struct SnapshotMeta {
     /// Another one for other objects.
-    pub(crate) edition: u64,
-    pub(crate) standing: Standing,
+    pub(crate) revision: u64,
+    pub(crate) sync_state: SyncState,
     /// Whether what Gateways and Ingresses there are, and what Services, is known as it is: then what is missing is gone.
     pub(crate) is_current: bool,
 }
 
 /// Puts the objects together.
 #[derive(Debug, Default)]
-pub(crate) struct Mirror {
+pub(crate) struct Store {
     objects: Objects,
-    edition: u64,
+    revision: u64,
     /// Another one where more than a status has changed.
-    said: u64,
-    sources: BTreeMap<Source, Grasp>,
+    generation: u64,
+    sources: BTreeMap<WatchSource, SourceState>,
     /// A first list was waited for long enough.
-    is_settled: bool,
-    has_copy: bool,
+    is_wait_over: bool,
+    has_cache: bool,
     /// Required sources whose last request was denied.
-    forbidden: BTreeSet<Source>,
-    referenced: Referenced,
+    forbidden: BTreeSet<WatchSource>,
+    tracker: ReferenceTracker,
     references_are_stale: bool,
     /// Once true, a new reference no longer affects the standing.
     was_synced: bool,
 }
 
-impl Mirror {
-    pub(crate) fn new(sources: BTreeSet<Source>) -> Self {
+impl Store {
+    pub(crate) fn new(sources: BTreeSet<WatchSource>) -> Self {
         Self {
-            sources: sources.into_iter().map(|one| (one, Grasp::Unheard)).collect(),
+            sources: sources.into_iter().map(|one| (one, SourceState::Unlisted)).collect(),
             references_are_stale: true,
             ..Self::default()
         }
     }
 
     /// Takes in what `source` tells.
-    pub(crate) fn take(&mut self, source: &Source, change: Change) {
-        let Some(&grasp) = self.sources.get(source) else {
+    pub(crate) fn apply(&mut self, source: &WatchSource, change: SourceEvent) {
+        let Some(&state) = self.sources.get(source) else {
             return;
         };
 
         match change {
-            Change::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
-            Change::Listed(_) | Change::Unknown | Change::Followed => drop(self.forbidden.remove(source)),
+            SourceEvent::Forbidden if source.is_required() => drop(self.forbidden.insert(source.clone())),
+            SourceEvent::Listed(_) | SourceEvent::NotInstalled | SourceEvent::Watching => drop(self.forbidden.remove(source)),
             _ => {}
         }
-        let grasp = match change {
-            Change::Listed(_) if source.kind.is_loaded_by_reference() => {
-                self.referenced
-                    .invalidate_all(|(kind, name)| *kind == source.kind && source.tells_of(name));
-                Grasp::Followed
+        let state = match change {
+            SourceEvent::Listed(_) if source.kind.is_loaded_by_reference() => {
+                self.tracker
+                    .invalidate_all(|(kind, name)| *kind == source.kind && source.covers(name));
+                SourceState::Watching
             }
-            Change::Modified(name) => {
-                self.referenced.invalidate(&(source.kind, name));
-                grasp
+            SourceEvent::Modified(name) => {
+                self.tracker.invalidate(&(source.kind, name));
+                state
             }
-            Change::Fetched(name, object) => {
-                let is_referenced = self.referenced.fetched(&(source.kind, name.clone()));
+            SourceEvent::Fetched(name, object) => {
+                let is_referenced = self.tracker.record_success(&(source.kind, name.clone()));
                 match object.filter(|_| is_referenced) {
                     Some(object) => self.put(source.kind, name, object),
-                    None => self.drop(source.kind, &name),
+                    None => self.remove(source.kind, &name),
                 }
-                grasp
+                state
             }
-            Change::FetchFailed(name) => {
-                self.referenced.failed(&(source.kind, name));
-                grasp
+            SourceEvent::FetchFailed(name) => {
+                self.tracker.record_failure(&(source.kind, name));
+                state
             }
-            Change::Listed(objects) => {
+            SourceEvent::Listed(objects) => {
                 self.replace(source, objects);
-                Grasp::Followed
+                SourceState::Watching
             }
-            Change::Unknown => {
+            SourceEvent::NotInstalled => {
                 self.replace(source, Vec::new());
-                Grasp::Followed
+                SourceState::Watching
             }
-            Change::Applied(name, object) => {
+            SourceEvent::Applied(name, object) => {
                 self.put(source.kind, name, object);
-                grasp
+                state
             }
-            Change::Deleted(name) => {
-                self.drop(source.kind, &name);
+            SourceEvent::Deleted(name) => {
+                self.remove(source.kind, &name);
                 // A fetch in flight may still return it.
-                self.referenced.invalidate(&(source.kind, name));
-                grasp
+                self.tracker.invalidate(&(source.kind, name));
+                state
             }
-            Change::Followed => Grasp::Followed,
-            Change::Lost(_) | Change::Forbidden if grasp.is_listed() => Grasp::Lost,
-            Change::Lost(_) => Grasp::Unheard,
+            SourceEvent::Watching => SourceState::Watching,
+            SourceEvent::Disconnected(_) | SourceEvent::Forbidden if state.is_listed() => SourceState::Stale,
+            SourceEvent::Disconnected(_) => SourceState::Unlisted,
 
-            Change::Forbidden => Grasp::Forbidden,
+            SourceEvent::Forbidden => SourceState::Forbidden,
         };
-        self.sources.insert(source.clone(), grasp);
+        self.sources.insert(source.clone(), state);
     }
 
     /// A first list was waited for long enough: `copy` stands in for what was not heard, and forbidden kinds
     /// that are not required are done without.
-    pub(crate) fn settle(&mut self, copy: Option<&Objects>, references: References<'_>) {
-        self.is_settled = true;
-        let Some(copy) = copy else { return };
-        self.has_copy = true;
-        for source in self.missing().cloned().collect::<Vec<_>>() {
+    pub(crate) fn end_initial_sync(&mut self, cache: Option<&Objects>, references: References<'_>) {
+        self.is_wait_over = true;
+        let Some(cache) = cache else { return };
+        self.has_cache = true;
+        for source in self.unlisted().cloned().collect::<Vec<_>>() {
             if !source.kind.is_loaded_by_reference() {
-                for (name, object) in copy.of(source.kind).filter(|(name, _)| source.tells_of(name)) {
+                for (name, object) in cache.iter(source.kind).filter(|(name, _)| source.covers(name)) {
                     self.put(source.kind, name.clone(), object.clone());
                 }
             }
         }
         // A cache that an earlier version wrote has unreferenced objects too.
         self.update_references(references);
-        for (kind, name) in self.referenced.unknown().cloned().collect::<Vec<_>>() {
-            if let Some(object) = copy.get(kind, &name) {
+        for (kind, name) in self.tracker.unloaded().cloned().collect::<Vec<_>>() {
+            if let Some(object) = cache.get(kind, &name) {
                 self.put(kind, name, object.clone());
             }
         }
     }
 
-    /// Returns the referenced objects that must be fetched now. Call it after each batch of changes, before [`Self::footing`].
+    /// Returns the referenced objects that must be fetched now. Call it after each batch of changes, before [`Self::meta`].
     pub(crate) fn start_fetches(&mut self, references: References<'_>) -> Vec<Fetch> {
         self.update_references(references);
-        self.was_synced |= self.standing() == Standing::Synced;
+        self.was_synced |= self.sync_state() == SyncState::Synced;
         let sources = &self.sources;
-        let due = self
-            .referenced
-            .start_fetches(|key| matches!(source_of(sources, key), Some((_, Grasp::Followed))));
+        let pending = self
+            .tracker
+            .start_fetches(|key| matches!(source_of(sources, key), Some((_, SourceState::Watching))));
         let fetch = |(key, failures): (Key, u32)| {
             let source = source_of(sources, &key)?.0.clone();
             Some(Fetch {
@@ -188,38 +188,38 @@ impl Mirror {
                 failures,
             })
         };
-        due.into_iter().filter_map(fetch).collect()
+        pending.into_iter().filter_map(fetch).collect()
     }
 
     fn update_references(&mut self, references: References<'_>) {
         if std::mem::take(&mut self.references_are_stale) {
             let mut keys = references(&self.objects);
             keys.retain(|key| source_of(&self.sources, key).is_some());
-            for (kind, name) in self.referenced.replace(keys) {
-                self.drop(kind, &name);
+            for (kind, name) in self.tracker.replace(keys) {
+                self.remove(kind, &name);
             }
         }
     }
 
     /// Whether the objects refer to one that is about to be loaded.
     pub(crate) fn is_loading(&self) -> bool {
-        self.referenced.is_loading()
+        self.tracker.is_loading()
     }
 
     /// Whether nothing is waited for any more.
-    pub(crate) fn is_settled(&self) -> bool {
-        self.is_settled || self.standing() == Standing::Synced
+    pub(crate) fn is_wait_over(&self) -> bool {
+        self.is_wait_over || self.sync_state() == SyncState::Synced
     }
 
     /// Another number for objects that ask for something else than before.
-    pub(crate) fn said(&self) -> u64 {
-        self.said
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation
     }
 
     /// What was not heard yet.
-    pub(crate) fn missing(&self) -> impl Iterator<Item = &Source> {
-        let missing = self.sources.iter().filter(|(_, grasp)| !grasp.is_listed());
-        missing.map(|(source, _)| source)
+    pub(crate) fn unlisted(&self) -> impl Iterator<Item = &WatchSource> {
+        let unlisted = self.sources.iter().filter(|(_, state)| !state.is_listed());
+        unlisted.map(|(source, _)| source)
     }
 
     /// The required kinds that this node may not list or watch.
@@ -228,57 +228,57 @@ impl Mirror {
     }
 
     /// Whether changes of all that was heard are heard.
-    pub(crate) fn is_followed(&self) -> bool {
-        !self.sources.values().any(|grasp| *grasp == Grasp::Lost)
+    pub(crate) fn is_watching(&self) -> bool {
+        !self.sources.values().any(|state| *state == SourceState::Stale)
     }
 
-    fn standing(&self) -> Standing {
-        let heard = |grasp: &Grasp| grasp.is_listed();
-        let passes = |grasp: &Grasp| heard(grasp) || (self.is_settled && *grasp == Grasp::Forbidden);
+    fn sync_state(&self) -> SyncState {
+        let is_listed = |state: &SourceState| state.is_listed();
+        let is_ready = |state: &SourceState| is_listed(state) || (self.is_wait_over && *state == SourceState::Forbidden);
         let has_references = || {
-            let is_unavailable = |key| matches!(source_of(&self.sources, key), Some((_, Grasp::Forbidden)));
-            self.was_synced || self.referenced.awaited().all(is_unavailable)
+            let is_unavailable = |key| matches!(source_of(&self.sources, key), Some((_, SourceState::Forbidden)));
+            self.was_synced || self.tracker.awaited().all(is_unavailable)
         };
-        if self.missing().any(|source| self.forbidden.contains(source)) {
-            Standing::Waiting
-        } else if self.sources.values().all(passes) && self.sources.values().any(heard) && has_references() {
-            Standing::Synced
-        } else if self.has_copy {
-            Standing::Copy
+        if self.unlisted().any(|source| self.forbidden.contains(source)) {
+            SyncState::Waiting
+        } else if self.sources.values().all(is_ready) && self.sources.values().any(is_listed) && has_references() {
+            SyncState::Synced
+        } else if self.has_cache {
+            SyncState::Cached
         } else {
-            Standing::Waiting
+            SyncState::Waiting
         }
     }
 
     /// All objects as they are known now.
-    pub(crate) fn known(&self) -> Known {
-        Known {
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        Snapshot {
             objects: self.objects.clone(),
-            footing: self.footing(),
+            meta: self.meta(),
         }
     }
 
-    pub(crate) fn footing(&self) -> Footing {
-        let is_known = |(source, grasp): (&Source, &Grasp)| match source.kind {
-            Kind::GatewayClass | Kind::Gateway | Kind::Service => *grasp == Grasp::Followed,
+    pub(crate) fn meta(&self) -> SnapshotMeta {
+        let is_known = |(source, state): (&WatchSource, &SourceState)| match source.kind {
+            Kind::GatewayClass | Kind::Gateway | Kind::Service => *state == SourceState::Watching,
             // A node without a right to them serves Gateways alone.
-            Kind::IngressClass | Kind::Ingress => matches!(grasp, Grasp::Followed | Grasp::Forbidden),
+            Kind::IngressClass | Kind::Ingress => matches!(state, SourceState::Watching | SourceState::Forbidden),
             _ => true,
         };
-        let standing = self.standing();
-        Footing {
-            edition: self.edition,
-            standing,
-            is_current: standing == Standing::Synced && self.sources.iter().all(is_known),
+        let sync_state = self.sync_state();
+        SnapshotMeta {
+            revision: self.revision,
+            sync_state,
+            is_current: sync_state == SyncState::Synced && self.sources.iter().all(is_known),
         }
     }
 
-    fn replace(&mut self, source: &Source, objects: Vec<(Name, Manifest)>) {
+    fn replace(&mut self, source: &WatchSource, objects: Vec<(Name, Manifest)>) {
         let listed: BTreeSet<&Name> = objects.iter().map(|(name, _)| name).collect();
-        let known = self.objects.of(source.kind).map(|(name, _)| name);
-        let gone = known.filter(|name| source.tells_of(name) && !listed.contains(name));
+        let known = self.objects.iter(source.kind).map(|(name, _)| name);
+        let gone = known.filter(|name| source.covers(name) && !listed.contains(name));
         for name in gone.cloned().collect::<Vec<_>>() {
-            self.drop(source.kind, &name);
+            self.remove(source.kind, &name);
         }
         for (name, object) in objects {
             self.put(source.kind, name, object);
@@ -291,30 +291,30 @@ impl Mirror {
         let known_version = known.and_then(Manifest::version);
         if known_version.is_none() || known_version != object.version() {
             // Addresses of Services are news, too.
-            let is_news = kind == Kind::Service || known.is_none_or(|known| !known.says_the_same(&object));
-            self.said += u64::from(is_news);
-            self.references_are_stale |= is_news && kind.affects_references();
+            let is_changed = kind == Kind::Service || known.is_none_or(|known| !known.has_same_content(&object));
+            self.generation += u64::from(is_changed);
+            self.references_are_stale |= is_changed && kind.affects_references();
             self.objects.insert(kind, name, object);
-            self.edition += 1;
+            self.revision += 1;
         }
     }
 
-    fn drop(&mut self, kind: Kind, name: &Name) {
+    fn remove(&mut self, kind: Kind, name: &Name) {
         if self.objects.remove(kind, name).is_some() {
             self.references_are_stale |= kind.affects_references();
-            self.said += 1;
-            self.edition += 1;
+            self.generation += 1;
+            self.revision += 1;
         }
     }
 }
 
 /// The source that watches the object at `key`, if any does.
 fn source_of<'s>(
-    sources: &'s BTreeMap<Source, Grasp>,
+    sources: &'s BTreeMap<WatchSource, SourceState>,
     (kind, name): &Key,
-) -> Option<(&'s Source, &'s Grasp)> {
+) -> Option<(&'s WatchSource, &'s SourceState)> {
     let kind = *kind;
-    let get = |namespace| sources.get_key_value(&Source { kind, namespace });
+    let get = |namespace| sources.get_key_value(&WatchSource { kind, namespace });
     get(None).or_else(|| get(Some(name.namespace.clone())))
 }
 
@@ -323,37 +323,37 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::reflector::source::kept;
+    use crate::reflector::source::normalize;
 
     fn object(name: &str, version: u32) -> (Name, Manifest) {
         let object =
             json!({"metadata": {"namespace": "shop", "name": name, "resourceVersion": version.to_string()}});
-        kept(Kind::HttpRoute, object).unwrap()
+        normalize(Kind::HttpRoute, object).unwrap()
     }
 
-    fn source(kind: Kind) -> Source {
-        Source {
+    fn source(kind: Kind) -> WatchSource {
+        WatchSource {
             kind,
             namespace: None,
         }
     }
 
-    fn mirror(kinds: &[Kind]) -> Mirror {
-        Mirror::new(kinds.iter().map(|kind| source(*kind)).collect())
+    fn store(kinds: &[Kind]) -> Store {
+        Store::new(kinds.iter().map(|kind| source(*kind)).collect())
     }
 
-    fn names(mirror: &Mirror) -> Vec<String> {
-        let known = mirror.known();
+    fn names(store: &Store) -> Vec<String> {
+        let known = store.snapshot();
         known
             .objects
-            .of(Kind::HttpRoute)
+            .iter(Kind::HttpRoute)
             .map(|(name, _)| name.name.clone())
             .collect()
     }
 
     #[test]
-    fn what_is_kept_of_an_object_says_its_kind_and_not_who_wrote_it() {
-        let (name, object) = kept(
+    fn stored_objects_have_a_kind_and_no_managed_fields() {
+        let (name, object) = normalize(
             Kind::HttpRoute,
             json!({"metadata": {"name": "a", "managedFields": [{}], "annotations": {
                 "kubectl.kubernetes.io/last-applied-configuration": "{}", "b": "c"}}}),
@@ -363,39 +363,39 @@ mod tests {
         let expected = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
             "metadata": {"name": "a", "annotations": {"b": "c"}}});
         assert_eq!(object.to_value(), expected);
-        assert_eq!(kept(Kind::Secret, json!({"metadata": {}})), None);
+        assert_eq!(normalize(Kind::Secret, json!({"metadata": {}})), None);
     }
 
     #[test]
-    fn a_list_takes_the_place_of_all_that_its_source_told_and_of_nothing_else() {
-        let within = |namespace: &str| Source {
+    fn a_list_replaces_only_the_objects_of_its_source() {
+        let within = |namespace: &str| WatchSource {
             kind: Kind::HttpRoute,
             namespace: Some(namespace.to_owned()),
         };
         let (shop, other) = (within("shop"), within("other"));
-        let mut mirror = Mirror::new([shop.clone(), other.clone()].into());
-        mirror.take(&shop, Change::Listed(vec![object("a", 1), object("b", 1)]));
+        let mut store = Store::new([shop.clone(), other.clone()].into());
+        store.apply(&shop, SourceEvent::Listed(vec![object("a", 1), object("b", 1)]));
         let (_, c) = object("c", 1);
-        mirror.take(&other, Change::Listed(vec![(Name::new("other", "c"), c)]));
-        assert_eq!(names(&mirror), ["c", "a", "b"]);
-        let edition = mirror.footing().edition;
-        mirror.take(&shop, Change::Listed(vec![object("a", 1), object("b", 1)]));
-        assert_eq!(mirror.footing().edition, edition, "nothing new was told");
-        mirror.take(&shop, Change::Listed(vec![object("b", 2)]));
-        assert_eq!(names(&mirror), ["c", "b"]);
-        assert!(mirror.footing().edition > edition);
+        store.apply(&other, SourceEvent::Listed(vec![(Name::new("other", "c"), c)]));
+        assert_eq!(names(&store), ["c", "a", "b"]);
+        let revision = store.meta().revision;
+        store.apply(&shop, SourceEvent::Listed(vec![object("a", 1), object("b", 1)]));
+        assert_eq!(store.meta().revision, revision, "nothing new was told");
+        store.apply(&shop, SourceEvent::Listed(vec![object("b", 2)]));
+        assert_eq!(names(&store), ["c", "b"]);
+        assert!(store.meta().revision > revision);
     }
 
     #[test]
     fn objects_are_used_once_all_were_heard_of() {
-        let mut mirror = mirror(&[Kind::HttpRoute, Kind::Ingress]);
-        mirror.take(&source(Kind::HttpRoute), Change::Listed(vec![object("a", 1)]));
-        assert_eq!(mirror.footing().standing, Standing::Waiting);
+        let mut store = store(&[Kind::HttpRoute, Kind::Ingress]);
+        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
+        assert_eq!(store.meta().sync_state, SyncState::Waiting);
         // Right after its start, an API server has no rights to grant to anybody.
-        mirror.take(&source(Kind::Ingress), Change::Forbidden);
-        assert_eq!(mirror.footing().standing, Standing::Waiting);
-        mirror.settle(None, &|_| BTreeSet::new());
-        assert_eq!(mirror.footing().standing, Standing::Synced);
+        store.apply(&source(Kind::Ingress), SourceEvent::Forbidden);
+        assert_eq!(store.meta().sync_state, SyncState::Waiting);
+        store.end_initial_sync(None, &|_| BTreeSet::new());
+        assert_eq!(store.meta().sync_state, SyncState::Synced);
     }
 
     #[test]
@@ -408,66 +408,66 @@ mod tests {
             Kind::ConfigMap,
             Kind::Secret,
         ] {
-            let mut mirror = mirror(&[Kind::HttpRoute, kind]);
-            mirror.take(&source(Kind::HttpRoute), Change::Listed(vec![object("a", 1)]));
-            mirror.take(&source(kind), Change::Forbidden);
-            mirror.settle(Some(&Objects::default()), &|_| BTreeSet::new());
+            let mut store = store(&[Kind::HttpRoute, kind]);
+            store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
+            store.apply(&source(kind), SourceEvent::Forbidden);
+            store.end_initial_sync(Some(&Objects::default()), &|_| BTreeSet::new());
             assert_eq!(
-                (mirror.footing().standing, mirror.forbidden()),
-                (Standing::Waiting, [kind].into())
+                (store.meta().sync_state, store.forbidden()),
+                (SyncState::Waiting, [kind].into())
             );
-            mirror.take(&source(kind), Change::Listed(Vec::new()));
+            store.apply(&source(kind), SourceEvent::Listed(Vec::new()));
             assert_eq!(
-                (mirror.footing().standing, mirror.forbidden()),
-                (Standing::Synced, [].into())
+                (store.meta().sync_state, store.forbidden()),
+                (SyncState::Synced, [].into())
             );
         }
     }
 
     #[test]
-    fn who_may_hear_of_nothing_waits() {
-        let mut mirror = mirror(&[Kind::HttpRoute, Kind::Secret]);
+    fn a_node_that_may_list_nothing_waits() {
+        let mut store = store(&[Kind::HttpRoute, Kind::Secret]);
         for kind in [Kind::HttpRoute, Kind::Secret] {
-            mirror.take(&source(kind), Change::Forbidden);
+            store.apply(&source(kind), SourceEvent::Forbidden);
         }
-        mirror.settle(None, &|_| BTreeSet::new());
-        assert_eq!(mirror.footing().standing, Standing::Waiting);
+        store.end_initial_sync(None, &|_| BTreeSet::new());
+        assert_eq!(store.meta().sync_state, SyncState::Waiting);
     }
 
     #[test]
-    fn a_copy_stands_in_for_what_was_not_heard_until_it_is() {
-        let mut copy = Objects::default();
+    fn the_cache_replaces_a_source_until_it_is_listed() {
+        let mut cache = Objects::default();
         let (name, old) = object("old", 1);
-        copy.insert(Kind::HttpRoute, name, old);
-        let mut mirror = mirror(&[Kind::HttpRoute, Kind::Gateway]);
-        mirror.take(&source(Kind::Gateway), Change::Listed(Vec::new()));
-        mirror.settle(Some(&copy), &|_| BTreeSet::new());
+        cache.insert(Kind::HttpRoute, name, old);
+        let mut store = store(&[Kind::HttpRoute, Kind::Gateway]);
+        store.apply(&source(Kind::Gateway), SourceEvent::Listed(Vec::new()));
+        store.end_initial_sync(Some(&cache), &|_| BTreeSet::new());
         assert_eq!(
-            (names(&mirror), mirror.footing().standing),
-            (vec!["old".to_owned()], Standing::Copy)
+            (names(&store), store.meta().sync_state),
+            (vec!["old".to_owned()], SyncState::Cached)
         );
-        assert!(!mirror.footing().is_current);
-        mirror.take(&source(Kind::HttpRoute), Change::Listed(vec![object("new", 2)]));
+        assert!(!store.meta().is_current);
+        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("new", 2)]));
         assert_eq!(
-            (names(&mirror), mirror.footing().standing),
-            (vec!["new".to_owned()], Standing::Synced)
+            (names(&store), store.meta().sync_state),
+            (vec!["new".to_owned()], SyncState::Synced)
         );
-        assert!(mirror.footing().is_current);
+        assert!(store.meta().is_current);
     }
 
     #[test]
     fn only_referenced_secrets_are_taken_from_a_cache() {
         let (used, secret) = object("used", 1);
-        let mut copy = Objects::default();
-        copy.insert(Kind::Secret, used.clone(), secret.clone());
-        copy.insert(Kind::Secret, Name::new("shop", "unused"), secret);
-        let mut mirror = mirror(&[Kind::Secret]);
-        mirror.settle(Some(&copy), &|_| [(Kind::Secret, used.clone())].into());
-        let known = mirror.known();
+        let mut cache = Objects::default();
+        cache.insert(Kind::Secret, used.clone(), secret.clone());
+        cache.insert(Kind::Secret, Name::new("shop", "unused"), secret);
+        let mut store = store(&[Kind::Secret]);
+        store.end_initial_sync(Some(&cache), &|_| [(Kind::Secret, used.clone())].into());
+        let known = store.snapshot();
         assert_eq!(
             known
                 .objects
-                .of(Kind::Secret)
+                .iter(Kind::Secret)
                 .map(|(name, _)| name)
                 .collect::<Vec<_>>(),
             [&used]
@@ -475,40 +475,40 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_by_silence_or_a_lost_right() {
-        let mut mirror = mirror(&[Kind::HttpRoute, Kind::Gateway]);
-        mirror.take(&source(Kind::Gateway), Change::Listed(Vec::new()));
-        mirror.take(&source(Kind::HttpRoute), Change::Listed(vec![object("a", 1)]));
+    fn a_lost_watch_or_permission_removes_nothing() {
+        let mut store = store(&[Kind::HttpRoute, Kind::Gateway]);
+        store.apply(&source(Kind::Gateway), SourceEvent::Listed(Vec::new()));
+        store.apply(&source(Kind::HttpRoute), SourceEvent::Listed(vec![object("a", 1)]));
         for kind in [Kind::HttpRoute, Kind::Gateway] {
-            for change in [Change::Lost(String::new()), Change::Forbidden] {
-                mirror.take(&source(kind), change);
+            for change in [SourceEvent::Disconnected(String::new()), SourceEvent::Forbidden] {
+                store.apply(&source(kind), change);
                 assert_eq!(
-                    (names(&mirror), mirror.footing().standing),
-                    (vec!["a".to_owned()], Standing::Synced)
+                    (names(&store), store.meta().sync_state),
+                    (vec!["a".to_owned()], SyncState::Synced)
                 );
             }
         }
-        assert!(!mirror.footing().is_current);
-        mirror.take(&source(Kind::Gateway), Change::Followed);
-        assert!(mirror.footing().is_current);
-        mirror.take(&source(Kind::HttpRoute), Change::Unknown);
-        assert!(names(&mirror).is_empty());
+        assert!(!store.meta().is_current);
+        store.apply(&source(Kind::Gateway), SourceEvent::Watching);
+        assert!(store.meta().is_current);
+        store.apply(&source(Kind::HttpRoute), SourceEvent::NotInstalled);
+        assert!(names(&store).is_empty());
     }
 
     #[test]
     fn with_namespaces_the_services_of_weir_are_heard_of_too() {
-        let heard = |namespaces: &[&str], kind| {
+        let is_listed = |namespaces: &[&str], kind| {
             let namespaces: Vec<_> = namespaces.iter().map(|name| (*name).to_owned()).collect();
-            let sources = Source::all(&namespaces, "weir").into_iter();
+            let sources = WatchSource::all(&namespaces, "weir").into_iter();
             let sources = sources.filter(|source| source.kind == kind);
             let namespaces = sources.map(|source| source.namespace.unwrap_or("all".to_owned()));
             namespaces.collect::<Vec<_>>()
         };
         for namespaces in [&["shop"][..], &["shop", "weir", "shop"]] {
-            assert_eq!(heard(namespaces, Kind::Service), ["shop", "weir"]);
-            assert_eq!(heard(namespaces, Kind::Namespace), ["all"]);
+            assert_eq!(is_listed(namespaces, Kind::Service), ["shop", "weir"]);
+            assert_eq!(is_listed(namespaces, Kind::Namespace), ["all"]);
         }
-        assert_eq!(heard(&["shop"], Kind::Secret), ["shop"]);
-        assert_eq!(heard(&[], Kind::Service), ["all"]);
+        assert_eq!(is_listed(&["shop"], Kind::Secret), ["shop"]);
+        assert_eq!(is_listed(&[], Kind::Service), ["all"]);
     }
 }

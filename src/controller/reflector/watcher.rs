@@ -16,12 +16,12 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use weir_telemetry::log::{error, info, warn};
 
-use super::source::{Change, Source, kept, selector};
+use super::source::{SourceEvent, WatchSource, normalize, field_selector};
 use crate::client::{
-    Api, Backoff, Complaint, ErrorKind, Failure, Lines, PAGE_OBJECTS, api_version, requests, spread,
+    Api, Backoff, ApiStatus, ErrorKind, RequestError, WatchLines, PAGE_SIZE, api_version, requests, jitter,
 };
 use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
+use crate::options::Timing;
 
 /// How long a watch goes on, in seconds: as long as those of others, and not all end at once.
 const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
@@ -30,23 +30,23 @@ const WATCH_SECONDS: std::ops::Range<u32> = 240..300;
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 
 /// Keeps telling of one source.
-pub(crate) struct Follower {
-    source: Source,
+pub(crate) struct Watcher {
+    source: WatchSource,
     api: Api,
     requests: Requests,
-    pace: Pace,
+    timing: Timing,
     metrics: Arc<ApiserverMetrics>,
-    news: mpsc::Sender<(Source, Change)>,
+    events: mpsc::Sender<(WatchSource, SourceEvent)>,
     rng: StdRng,
     backoff: Backoff,
     /// All changes up to this version of the source were told.
     version: Option<String>,
     /// What went wrong last and was logged.
-    trouble: Option<ErrorKind>,
+    last_error: Option<ErrorKind>,
 }
 
 #[derive(Deserialize)]
-struct Page {
+struct ListPage {
     metadata: PageMetadata,
     items: Option<Vec<Value>>,
 }
@@ -61,59 +61,59 @@ struct PageMetadata {
 
 /// A line of a watch.
 #[derive(Deserialize)]
-struct Event {
+struct WatchLine {
     r#type: String,
     object: Value,
 }
 
-impl Follower {
+impl Watcher {
     pub(crate) fn new(
-        source: Source,
+        source: WatchSource,
         api: Api,
-        pace: Pace,
+        timing: Timing,
         metrics: Arc<ApiserverMetrics>,
-        news: mpsc::Sender<(Source, Change)>,
+        events: mpsc::Sender<(WatchSource, SourceEvent)>,
     ) -> Self {
         Self {
             requests: requests(source.kind, source.namespace.as_deref()),
             source,
             api,
-            pace,
+            timing,
             metrics,
-            news,
+            events,
             rng: StdRng::from_os_rng(),
-            backoff: Backoff::new(pace.retry_min, pace.retry_max),
+            backoff: Backoff::new(timing.retry_min, timing.retry_max),
             version: None,
-            trouble: None,
+            last_error: None,
         }
     }
 
     /// Ends when nobody wants news any more.
     pub(crate) async fn run(mut self) {
-        while !self.news.is_closed() {
+        while !self.events.is_closed() {
             let outcome = match self.version.clone() {
-                None if self.source.kind.is_loaded_by_reference() => self.find_version().await,
+                None if self.source.kind.is_loaded_by_reference() => self.fetch_version().await,
                 None => self.list().await,
                 Some(version) => self.watch(&version).await,
             };
             let pause = match outcome {
                 Ok(pause) => pause,
-                Err(failure) => self.after(&failure).await,
+                Err(failure) => self.handle_error(&failure).await,
             };
             sleep(pause).await;
         }
     }
 
     /// Tells of all objects, and returns how long to wait before the watch.
-    async fn list(&mut self) -> Result<Duration, Failure> {
+    async fn list(&mut self) -> Result<Duration, RequestError> {
         let mut params = ListParams {
-            field_selector: selector(self.source.kind),
-            limit: Some(PAGE_OBJECTS),
+            field_selector: field_selector(self.source.kind),
+            limit: Some(PAGE_SIZE),
             ..ListParams::default()
         };
         let mut objects = Vec::new();
         let version = loop {
-            let page = self.api.ask::<Page>(self.requests.list(&params)?).await;
+            let page = self.api.call::<ListPage>(self.requests.list(&params)?).await;
             let page = match page {
                 // What the first pages were of is no longer known. So the next list comes at once, or it would never end.
                 Err(failure) if failure.kind() == ErrorKind::Gone && params.limit.is_some() => {
@@ -122,29 +122,29 @@ impl Follower {
                     continue;
                 }
                 Err(failure) if self.is_not_installed(&failure).await? => {
-                    self.tell(Change::Unknown).await;
-                    if self.trouble.replace(ErrorKind::Missing) != Some(ErrorKind::Missing) {
+                    self.send(SourceEvent::NotInstalled).await;
+                    if self.last_error.replace(ErrorKind::NotFound) != Some(ErrorKind::NotFound) {
                         let objects = self.source.kind.resource().plural;
                         info!(
                             objects,
                             "resource type is not installed; checking for it periodically"
                         );
                     }
-                    return Ok(spread(self.pace.look_again, &mut self.rng));
+                    return Ok(jitter(self.timing.crd_poll, &mut self.rng));
                 }
                 page => page?,
             };
             let items = page.items.into_iter().flatten();
-            objects.extend(items.filter_map(|object| kept(self.source.kind, object)));
+            objects.extend(items.filter_map(|object| normalize(self.source.kind, object)));
             if page.metadata.r#continue.is_empty() {
                 break page.metadata.resource_version;
             }
             params.continue_token = Some(page.metadata.r#continue);
         };
         self.version = Some(version);
-        self.tell(Change::Listed(objects)).await;
-        if self.trouble == Some(ErrorKind::Missing) {
-            self.trouble = None;
+        self.send(SourceEvent::Listed(objects)).await;
+        if self.last_error == Some(ErrorKind::NotFound) {
+            self.last_error = None;
             info!(
                 objects = self.source.kind.resource().plural,
                 "resource type is now installed"
@@ -154,18 +154,18 @@ impl Follower {
     }
 
     /// Gets the version to start a metadata watch from, without listing the objects. Referenced ones are fetched separately.
-    async fn find_version(&mut self) -> Result<Duration, Failure> {
+    async fn fetch_version(&mut self) -> Result<Duration, RequestError> {
         let params = ListParams::default().limit(1);
-        let page: Page = self.api.ask(self.requests.list_metadata(&params)?).await?;
+        let page: ListPage = self.api.call(self.requests.list_metadata(&params)?).await?;
         self.version = Some(page.metadata.resource_version);
-        self.tell(Change::Listed(Vec::new())).await;
+        self.send(SourceEvent::Listed(Vec::new())).await;
         Ok(Duration::ZERO)
     }
 
     /// Tells of changes after `version`, and returns how long to wait before the next watch or list.
-    async fn watch(&mut self, version: &str) -> Result<Duration, Failure> {
+    async fn watch(&mut self, version: &str) -> Result<Duration, RequestError> {
         let params = WatchParams {
-            field_selector: selector(self.source.kind),
+            field_selector: field_selector(self.source.kind),
             timeout: Some(self.rng.random_range(WATCH_SECONDS)),
             ..WatchParams::default()
         };
@@ -174,20 +174,20 @@ impl Follower {
         } else {
             self.requests.watch(&params, version)?
         };
-        let mut has_heard = false;
-        let outcome = match self.api.listen(request, self.pace.silence).await {
-            Ok(lines) => self.hear_all(lines, &mut has_heard).await,
+        let mut has_events = false;
+        let outcome = match self.api.watch(request, self.timing.watch_timeout).await {
+            Ok(lines) => self.read_events(lines, &mut has_events).await,
             Err(failure) if failure.kind() == ErrorKind::Gone => Err(failure),
             Err(failure) => return Err(failure),
         };
-        self.metrics.restarted(self.source.kind);
+        self.metrics.record_restart(self.source.kind);
         match outcome {
             // It goes on from the last version. Where nothing was said it may end like this every time.
-            Ok(()) | Err(Failure::Unreachable(_)) if has_heard => Ok(Duration::ZERO),
-            Ok(()) | Err(Failure::Unreachable(_)) => Ok(spread(self.pace.retry_min, &mut self.rng)),
+            Ok(()) | Err(RequestError::Unreachable(_)) if has_events => Ok(Duration::ZERO),
+            Ok(()) | Err(RequestError::Unreachable(_)) => Ok(jitter(self.timing.retry_min, &mut self.rng)),
             // The API server says something every minute. One that does not may have been restored from a backup, and wait until it
             // is past this version again.
-            Err(Failure::Silent(_)) => {
+            Err(RequestError::Timeout(_)) => {
                 self.version = None;
                 Ok(Duration::ZERO)
             }
@@ -199,35 +199,35 @@ impl Follower {
         }
     }
 
-    async fn hear_all(&mut self, mut lines: Lines, has_heard: &mut bool) -> Result<(), Failure> {
-        self.tell(Change::Followed).await;
+    async fn read_events(&mut self, mut lines: WatchLines, has_events: &mut bool) -> Result<(), RequestError> {
+        self.send(SourceEvent::Watching).await;
         while let Some(line) = lines.next().await? {
-            let event = serde_json::from_slice(&line).map_err(|error| Failure::malformed(&error))?;
-            self.hear(event).await?;
-            *has_heard = true;
+            let event = serde_json::from_slice(&line).map_err(|error| RequestError::malformed(&error))?;
+            self.handle_event(event).await?;
+            *has_events = true;
             self.backoff.reset();
-            self.trouble = None;
+            self.last_error = None;
         }
         Ok(())
     }
 
-    async fn hear(&mut self, event: Event) -> Result<(), Failure> {
+    async fn handle_event(&mut self, event: WatchLine) -> Result<(), RequestError> {
         if event.r#type == "ERROR" {
-            let complaint = serde_json::from_value::<Complaint>(event.object);
-            let complaint = complaint.map_err(|error| Failure::malformed(&error))?;
-            return Err(Failure::refused(complaint, None));
+            let status = serde_json::from_value::<ApiStatus>(event.object);
+            let status = status.map_err(|error| RequestError::malformed(&error))?;
+            return Err(RequestError::rejected(status, None));
         }
         let version = event.object["metadata"]["resourceVersion"].as_str();
         let version =
-            version.ok_or_else(|| Failure::Malformed("watch event without a resourceVersion".to_owned()))?;
+            version.ok_or_else(|| RequestError::Malformed("watch event without a resourceVersion".to_owned()))?;
         let version = version.to_owned();
         if event.r#type != "BOOKMARK"
-            && let Some((name, object)) = kept(self.source.kind, event.object)
+            && let Some((name, object)) = normalize(self.source.kind, event.object)
         {
-            self.tell(match event.r#type.as_str() {
-                "DELETED" => Change::Deleted(name),
-                _ if self.source.kind.is_loaded_by_reference() => Change::Modified(name),
-                _ => Change::Applied(name, object),
+            self.send(match event.r#type.as_str() {
+                "DELETED" => SourceEvent::Deleted(name),
+                _ if self.source.kind.is_loaded_by_reference() => SourceEvent::Modified(name),
+                _ => SourceEvent::Applied(name, object),
             })
             .await;
         }
@@ -237,52 +237,52 @@ impl Follower {
 
     /// Whether a list failed because the resource type does not exist. The API server authorizes a request first, so it answers
     /// 403 for a missing type that the role does not mention.
-    async fn is_not_installed(&self, failure: &Failure) -> Result<bool, Failure> {
+    async fn is_not_installed(&self, failure: &RequestError) -> Result<bool, RequestError> {
         match failure.kind() {
-            ErrorKind::Missing => self.is_unknown().await,
-            ErrorKind::Forbidden => Ok(self.is_unknown().await.unwrap_or(false)),
+            ErrorKind::NotFound => self.is_undiscoverable().await,
+            ErrorKind::Forbidden => Ok(self.is_undiscoverable().await.unwrap_or(false)),
             _ => Ok(false),
         }
     }
 
     /// Whether the API server says itself that it does not know the kind: a 404 alone may come from whoever stands before it.
-    async fn is_unknown(&self) -> Result<bool, Failure> {
+    async fn is_undiscoverable(&self) -> Result<bool, RequestError> {
         let resource = self.source.kind.resource();
         if resource.group.is_empty() {
             return Ok(false);
         }
         let group_version = api_version(self.source.kind);
-        let groups: Groups = self.api.ask(get("/apis")).await?;
+        let groups: ApiGroupList = self.api.call(get("/apis")).await?;
         let mut versions = groups.groups.into_iter().flat_map(|group| group.versions);
         if !versions.any(|version| version.group_version == group_version) {
             return Ok(true);
         }
-        let known: Resources = self.api.ask(get(&format!("/apis/{group_version}"))).await?;
-        Ok(known.resources.iter().all(|known| known.name != resource.plural))
+        let list: ApiResourceList = self.api.call(get(&format!("/apis/{group_version}"))).await?;
+        Ok(list.resources.iter().all(|list| list.name != resource.plural))
     }
 
     /// Says what went wrong, and returns how long to wait.
-    async fn after(&mut self, failure: &Failure) -> Duration {
+    async fn handle_error(&mut self, failure: &RequestError) -> Duration {
         let kind = failure.kind();
-        self.metrics.failed(self.source.kind.resource().plural, kind);
-        if self.trouble.replace(kind) != Some(kind) {
+        self.metrics.record_error(self.source.kind.resource().plural, kind);
+        if self.last_error.replace(kind) != Some(kind) {
             self.log(kind, failure);
         }
-        self.tell(match kind {
-            ErrorKind::Forbidden | ErrorKind::Unauthorized => Change::Forbidden,
-            _ => Change::Lost(failure.to_string()),
+        self.send(match kind {
+            ErrorKind::Forbidden | ErrorKind::Unauthorized => SourceEvent::Forbidden,
+            _ => SourceEvent::Disconnected(failure.to_string()),
         })
         .await;
         // All that does not pass by itself is for another list.
-        if !kind.is_passing() {
+        if !kind.is_transient() {
             self.version = None;
         }
-        let told = failure.retry_after().min(RETRY_AFTER_MAX);
-        told + self.backoff.next(&mut self.rng)
+        let requested = failure.retry_after().min(RETRY_AFTER_MAX);
+        requested + self.backoff.next(&mut self.rng)
     }
 
     /// What is wrong with these objects alone. Whoever hears the news says when the API server is away.
-    fn log(&self, kind: ErrorKind, failure: &Failure) {
+    fn log(&self, kind: ErrorKind, failure: &RequestError) {
         let objects = self.source.kind.resource().plural;
         let namespace = self.source.namespace.as_deref();
         match kind {
@@ -298,14 +298,14 @@ impl Follower {
                 %failure,
                 "API server authentication failed; check the service account token"
             ),
-            _ if kind.is_passing() => {}
+            _ if kind.is_transient() => {}
             _ => warn!(objects, namespace, %failure, "failed to list or watch resources"),
         }
     }
 
-    async fn tell(&self, change: Change) {
+    async fn send(&self, change: SourceEvent) {
         // Without a receiver the loop ends.
-        let _ = self.news.send((self.source.clone(), change)).await;
+        let _ = self.events.send((self.source.clone(), change)).await;
     }
 }
 
@@ -317,28 +317,28 @@ fn get(path: &str) -> http::Request<Vec<u8>> {
 
 /// What the API server knows: its groups.
 #[derive(Deserialize)]
-struct Groups {
-    groups: Vec<Group>,
+struct ApiGroupList {
+    groups: Vec<ApiGroup>,
 }
 
 #[derive(Deserialize)]
-struct Group {
-    versions: Vec<Version>,
+struct ApiGroup {
+    versions: Vec<GroupVersion>,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Version {
+struct GroupVersion {
     group_version: String,
 }
 
 /// What it knows of one version of a group.
 #[derive(Deserialize)]
-struct Resources {
-    resources: Vec<KnownResource>,
+struct ApiResourceList {
+    resources: Vec<ApiResourceName>,
 }
 
 #[derive(Deserialize)]
-struct KnownResource {
+struct ApiResourceName {
     name: String,
 }

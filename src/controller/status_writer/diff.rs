@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use weir_kubernetes::{Answer, Event, Kind, Manifest, Name, Objects, Status};
+use weir_kubernetes::{Translation, Event, Kind, Manifest, Name, Objects, Status};
 
 use crate::reflector::{checksum_of, name};
 
 /// Says what a Service was made of. By it a node sees that something is no longer asked for, which the API server keeps.
-const MADE_OF: &str = "weir-gateway.github.io/made-of";
+const CHECKSUM_KEY: &str = "weir-gateway.github.io/made-of";
 
 /// One write.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,13 +19,13 @@ pub(crate) enum Write {
     Service {
         name: Name,
         service: Value,
-        former: Option<String>,
+        base_version: Option<String>,
     },
     /// A Service that is to go, as it is known.
-    Removal {
+    Delete {
         name: Name,
         uid: Option<String>,
-        former: Option<String>,
+        base_version: Option<String>,
     },
     /// Something that is to be told of an object.
     Event(Event),
@@ -36,16 +36,16 @@ impl Write {
     pub(crate) fn target(&self) -> (Kind, &Name) {
         match self {
             Self::Status(status) => (status.kind, &status.name),
-            Self::Service { name, .. } | Self::Removal { name, .. } => (Kind::Service, name),
+            Self::Service { name, .. } | Self::Delete { name, .. } => (Kind::Service, name),
             Self::Event(event) => (event.kind, &event.name),
         }
     }
 
     /// The version of its object that it follows from; none where there is no object.
-    pub(crate) fn former(&self) -> Option<&str> {
+    pub(crate) fn base_version(&self) -> Option<&str> {
         match self {
             Self::Status(status) => Some(&status.resource_version),
-            Self::Service { former, .. } | Self::Removal { former, .. } => former.as_deref(),
+            Self::Service { base_version, .. } | Self::Delete { base_version, .. } => base_version.as_deref(),
             Self::Event(_) => None,
         }
     }
@@ -53,14 +53,14 @@ impl Write {
 
 /// The labels by which Weir's Services are told from others in its namespace.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Owned {
+pub(crate) struct Ownership {
     pub(crate) namespace: String,
     pub(crate) labels: BTreeMap<String, String>,
     /// The name of the Service that owns them.
     pub(crate) owner: String,
 }
 
-impl Owned {
+impl Ownership {
     /// The `ownerReferences` of Weir's Services; `None` if the owner does not exist or is being deleted.
     pub(crate) fn owner_references(&self, objects: &Objects) -> Option<Value> {
         let owner = objects
@@ -72,92 +72,92 @@ impl Owned {
             .filter(|_| metadata["deletionTimestamp"].is_null())?;
         Some(json!([{"apiVersion": "v1", "kind": "Service", "name": self.owner, "uid": uid}]))
     }
-    fn has(&self, name: &Name, service: &Value) -> bool {
+    fn owns(&self, name: &Name, service: &Value) -> bool {
         let labels = &service["metadata"]["labels"];
         let has = |(key, value): (&String, &String)| labels[key].as_str() == Some(value);
         name.namespace == self.namespace && !self.labels.is_empty() && self.labels.iter().all(has)
     }
 }
 
-/// The statuses that are not yet as `answer` has them. One that follows from another version of its object is being worked out
+/// The statuses that are not yet as `desired` has them. One that follows from another version of its object is being worked out
 /// anew.
-pub(crate) fn statuses<'a>(answer: &'a Answer, objects: &'a Objects) -> impl Iterator<Item = Write> + 'a {
+pub(crate) fn statuses<'a>(desired: &'a Translation, objects: &'a Objects) -> impl Iterator<Item = Write> + 'a {
     let differs = |status: &&Status| {
         objects.get(status.kind, &status.name).is_some_and(|object| {
             object.version() == Some(&status.resource_version) && *object.status() != status.status
         })
     };
-    answer.statuses.iter().filter(differs).cloned().map(Write::Status)
+    desired.statuses.iter().filter(differs).cloned().map(Write::Status)
 }
 
-/// The Services that are not there as `answer` has them. One of that name that is not Weir's is left alone, and told to `taken`.
+/// The Services that are not there as `desired` has them. One of that name that is not Weir's is left alone, and told to `taken`.
 pub(crate) fn services(
-    answer: &Answer,
+    desired: &Translation,
     objects: &Objects,
-    owned: &Owned,
-    mut taken: impl FnMut(&Name),
+    ownership: &Ownership,
+    mut on_conflict: impl FnMut(&Name),
 ) -> Vec<Write> {
     let mut writes = Vec::new();
-    let owner = owned.owner_references(objects);
-    for service in &answer.services {
+    let owner = ownership.owner_references(objects);
+    for service in &desired.services {
         let mut service = service.clone();
         if let Some(owner) = &owner {
             service["metadata"]["ownerReferences"] = owner.clone();
         }
         let Some(name) = name(&service) else { continue };
-        let made_of = checksum_of(service.to_string().as_bytes());
-        let known = objects.get(Kind::Service, &name);
-        if let Some(known) = &known.map(Manifest::to_value) {
-            if !owned.has(&name, known) {
-                taken(&name);
+        let checksum = checksum_of(service.to_string().as_bytes());
+        let current = objects.get(Kind::Service, &name);
+        if let Some(current) = &current.map(Manifest::to_value) {
+            if !ownership.owns(&name, current) {
+                on_conflict(&name);
                 continue;
             }
-            if known["metadata"]["annotations"][MADE_OF] == made_of.as_str() && covers(known, &service) {
+            if current["metadata"]["annotations"][CHECKSUM_KEY] == checksum.as_str() && includes(current, &service) {
                 continue;
             }
         }
         (service["apiVersion"], service["kind"]) = (json!("v1"), json!("Service"));
-        service["metadata"]["annotations"][MADE_OF] = json!(made_of);
-        let former = known.and_then(Manifest::version).map(str::to_owned);
+        service["metadata"]["annotations"][CHECKSUM_KEY] = json!(checksum);
+        let base_version = current.and_then(Manifest::version).map(str::to_owned);
         writes.push(Write::Service {
             name,
             service,
-            former,
+            base_version,
         });
     }
     writes
 }
 
-/// Weir's Services that `answer` does not have.
-pub(crate) fn unwanted(answer: &Answer, objects: &Objects, owned: &Owned) -> Vec<Write> {
-    let wanted: BTreeSet<Name> = answer.services.iter().filter_map(name).collect();
-    let services = objects.of(Kind::Service);
-    let unwanted = services.filter(|(name, _)| name.namespace == owned.namespace && !wanted.contains(name));
-    unwanted
-        .filter(|(name, service)| owned.has(name, &service.to_value()))
-        .map(|(name, service)| Write::Removal {
+/// Weir's Services that `desired` does not have.
+pub(crate) fn unused(desired: &Translation, objects: &Objects, ownership: &Ownership) -> Vec<Write> {
+    let wanted: BTreeSet<Name> = desired.services.iter().filter_map(name).collect();
+    let services = objects.iter(Kind::Service);
+    let unused = services.filter(|(name, _)| name.namespace == ownership.namespace && !wanted.contains(name));
+    unused
+        .filter(|(name, service)| ownership.owns(name, &service.to_value()))
+        .map(|(name, service)| Write::Delete {
             name: name.clone(),
             uid: service.to_value()["metadata"]["uid"].as_str().map(str::to_owned),
-            former: service.version().map(str::to_owned),
+            base_version: service.version().map(str::to_owned),
         })
         .collect()
 }
 
 /// Whether `known` has all that `wanted` says. The API server adds defaults, leaves out what is empty, and keeps some lists in
 /// an order of its own.
-fn covers(known: &Value, wanted: &Value) -> bool {
-    match (known, wanted) {
-        (Value::Object(known), Value::Object(wanted)) => wanted
+fn includes(current: &Value, wanted: &Value) -> bool {
+    match (current, wanted) {
+        (Value::Object(current), Value::Object(wanted)) => wanted
             .iter()
-            .all(|(key, wanted)| covers(known.get(key).unwrap_or(&Value::Null), wanted)),
-        (Value::Array(known), Value::Array(wanted)) => {
-            let has = |wanted| known.iter().any(|known| covers(known, wanted));
-            known.len() == wanted.len() && wanted.iter().all(has)
+            .all(|(key, wanted)| includes(current.get(key).unwrap_or(&Value::Null), wanted)),
+        (Value::Array(current), Value::Array(wanted)) => {
+            let has = |wanted| current.iter().any(|current| includes(current, wanted));
+            current.len() == wanted.len() && wanted.iter().all(has)
         }
-        (Value::Null, Value::Object(wanted)) => wanted.values().all(|wanted| covers(known, wanted)),
+        (Value::Null, Value::Object(wanted)) => wanted.values().all(|wanted| includes(current, wanted)),
         (Value::Null, Value::Array(wanted)) => wanted.is_empty(),
         (Value::Null, Value::String(wanted)) => wanted.is_empty(),
-        _ => known == wanted,
+        _ => current == wanted,
     }
 }
 
@@ -166,8 +166,8 @@ mod tests {
 
     use super::*;
 
-    fn owned() -> Owned {
-        Owned {
+    fn ownership() -> Ownership {
+        Ownership {
             namespace: "weir".to_owned(),
             labels: [("of".to_owned(), "weir".to_owned())].into(),
             owner: "weir-peers".to_owned(),
@@ -181,10 +181,10 @@ mod tests {
         })
     }
 
-    fn answer(services: Vec<Value>) -> Answer {
-        Answer {
+    fn desired(services: Vec<Value>) -> Translation {
+        Translation {
             services,
-            ..Answer::default()
+            ..Translation::default()
         }
     }
 
@@ -196,9 +196,9 @@ mod tests {
         objects
     }
 
-    /// What `answer` asks for, as the API server has it afterwards.
-    fn written(answer: &Answer) -> Value {
-        let writes = services(answer, &Objects::default(), &owned(), |_| {});
+    /// What `desired` asks for, as the API server has it afterwards.
+    fn stored(desired: &Translation) -> Value {
+        let writes = services(desired, &Objects::default(), &ownership(), |_| {});
         let [Write::Service { service, .. }] = &writes[..] else {
             panic!("{writes:?}");
         };
@@ -213,28 +213,28 @@ mod tests {
 
     #[test]
     fn a_service_is_written_where_it_lacks_something_or_has_what_is_not_asked_for_any_more() {
-        let answer_now = answer(vec![service("a")]);
-        let known = written(&answer_now);
-        let due = |answer: &Answer, known: &Value| {
-            services(answer, &objects([known.clone()]), &owned(), |_| {
+        let answer_now = desired(vec![service("a")]);
+        let current = stored(&answer_now);
+        let due = |desired: &Translation, current: &Value| {
+            services(desired, &objects([current.clone()]), &ownership(), |_| {
                 panic!("it is Weir's")
             })
             .len()
         };
-        assert_eq!(due(&answer_now, &known), 0);
-        let mut edited = known.clone();
+        assert_eq!(due(&answer_now, &current), 0);
+        let mut edited = current.clone();
         edited["spec"]["selector"]["app"] = json!("other");
         assert_eq!(due(&answer_now, &edited), 1);
         let mut less = service("a");
         less["spec"].as_object_mut().unwrap().remove("selector");
-        assert_eq!(due(&answer(vec![less]), &known), 1);
+        assert_eq!(due(&desired(vec![less]), &current), 1);
     }
 
     #[test]
     fn an_existing_service_gets_the_installation_as_its_owner() {
-        let answer = answer(vec![service("a")]);
+        let desired = desired(vec![service("a")]);
         let peers = json!({"metadata": {"namespace": "weir", "name": "weir-peers", "uid": "u"}});
-        let writes = services(&answer, &objects([written(&answer), peers]), &owned(), |_| {});
+        let writes = services(&desired, &objects([stored(&desired), peers]), &ownership(), |_| {});
         let [Write::Service { service, .. }] = &writes[..] else {
             panic!("{writes:?}");
         };
@@ -247,30 +247,30 @@ mod tests {
         theirs["metadata"]["labels"] = json!({"of": "others"});
         let mut elsewhere = service("b");
         elsewhere["metadata"]["namespace"] = json!("shop");
-        let known = objects([theirs, elsewhere]);
-        let mut taken = Vec::new();
-        let writes = services(&answer(vec![service("a")]), &known, &owned(), |name| {
-            taken.push(name.clone());
+        let current = objects([theirs, elsewhere]);
+        let mut on_conflict = Vec::new();
+        let writes = services(&desired(vec![service("a")]), &current, &ownership(), |name| {
+            on_conflict.push(name.clone());
         });
-        assert_eq!((writes, taken), (vec![], vec![Name::new("weir", "a")]));
-        assert_eq!(unwanted(&Answer::default(), &known, &owned()), []);
+        assert_eq!((writes, on_conflict), (vec![], vec![Name::new("weir", "a")]));
+        assert_eq!(unused(&Translation::default(), &current, &ownership()), []);
         // Without labels, all would be Weir's.
-        let all = Owned {
+        let all = Ownership {
             labels: BTreeMap::new(),
-            ..owned()
+            ..ownership()
         };
-        assert_eq!(unwanted(&Answer::default(), &known, &all), []);
+        assert_eq!(unused(&Translation::default(), &current, &all), []);
     }
 
     #[test]
     fn services_that_nothing_asks_for_are_to_go_as_they_are_known() {
-        let known = objects([written(&answer(vec![service("a")])), service("b")]);
-        let removal = Write::Removal {
+        let current = objects([stored(&desired(vec![service("a")])), service("b")]);
+        let removal = Write::Delete {
             name: Name::new("weir", "a"),
             uid: None,
-            former: Some("7".to_owned()),
+            base_version: Some("7".to_owned()),
         };
-        assert_eq!(unwanted(&answer(vec![service("b")]), &known, &owned()), [removal]);
+        assert_eq!(unused(&desired(vec![service("b")]), &current, &ownership()), [removal]);
     }
 
     #[test]
@@ -285,11 +285,11 @@ mod tests {
                 resource_version: version.to_owned(),
                 status: Value::into(status),
             };
-            let answer = Answer {
+            let desired = Translation {
                 statuses: vec![status],
-                ..Answer::default()
+                ..Translation::default()
             };
-            statuses(&answer, &objects).count()
+            statuses(&desired, &objects).count()
         };
         assert_eq!(due("a", "7", json!({"parents": [1]})), 1);
         assert_eq!(due("a", "7", json!({"parents": []})), 0);

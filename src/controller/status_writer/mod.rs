@@ -6,5 +6,5 @@
 mod diff;
 mod writer;
 
-pub(crate) use diff::Owned;
-pub(crate) use writer::{Record, Writer};
+pub(crate) use diff::Ownership;
+pub(crate) use writer::{WriteHistory, StatusWriter};

@@ -18,17 +18,17 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 use weir_kubernetes::{Event, Kind, Manifest, Name};
 use weir_telemetry::log::{error, info, warn};
 
-use super::diff::{self, Owned, Write};
-use crate::client::{Api, Backoff, ErrorKind, Failure, api_version, requests};
-use crate::clock::{now, time_of_day};
-use crate::leader_election::Tenure;
+use super::diff::{self, Ownership, Write};
+use crate::client::{Api, Backoff, ErrorKind, RequestError, api_version, requests};
+use crate::clock::{now, timestamp};
+use crate::leader_election::LeaderUntil;
 use crate::metrics::ApiserverMetrics;
-use crate::options::Pace;
-use crate::reconciler::Answered;
-use crate::reflector::{Known, Standing, checksum_of};
+use crate::options::Timing;
+use crate::reconciler::Reconciled;
+use crate::reflector::{Snapshot, SyncState, checksum_of};
 
 /// Writes at the same time: thousands of statuses take seconds, and the API server hardly notices.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// Longest text of an event, and longest name of who tells it (`events.k8s.io/v1`).
 const NOTE_CHARS_MAX: usize = 1_000;
@@ -38,50 +38,50 @@ const REPORTER_CHARS_MAX: usize = 128;
 const WRITES_MAX: u32 = 30;
 
 /// How long an event is not repeated: the API server forgets one after an hour.
-const TOLD: Duration = Duration::from_secs(55 * 60);
+const EVENT_TTL: Duration = Duration::from_secs(55 * 60);
 
 /// Who writes, in the API server's account of each field.
-const MANAGER: &str = "weir";
+const FIELD_MANAGER: &str = "weir";
 
 /// Writes what the answers ask for.
-pub(crate) struct Writer {
+pub(crate) struct StatusWriter {
     pub(crate) api: Api,
-    pub(crate) owned: Owned,
-    pub(crate) pace: Pace,
+    pub(crate) ownership: Ownership,
+    pub(crate) timing: Timing,
     pub(crate) metrics: Arc<ApiserverMetrics>,
-    pub(crate) known: watch::Receiver<Arc<Known>>,
-    pub(crate) answers: watch::Receiver<Answered>,
-    pub(crate) tenure: watch::Receiver<Tenure>,
-    pub(crate) record: Record,
+    pub(crate) snapshots: watch::Receiver<Arc<Snapshot>>,
+    pub(crate) results: watch::Receiver<Reconciled>,
+    pub(crate) lease_until: watch::Receiver<LeaderUntil>,
+    pub(crate) history: WriteHistory,
     /// This node, as events name it.
     pub(crate) reporter: String,
 }
 
 /// What this node remembers of what it wrote.
 #[derive(Default)]
-pub(crate) struct Record {
+pub(crate) struct WriteHistory {
     /// Since the last comparison: how often, and from which version. What follows from that is on its way back.
     written: BTreeMap<(Kind, Name), (u32, Option<String>)>,
     /// Since when nothing asks for a Service.
-    unwanted: BTreeMap<Name, Instant>,
+    unused_since: BTreeMap<Name, Instant>,
     /// Whether the owner of the Services has existed.
     had_owner: bool,
     /// The events that were told, and when.
-    told: BTreeMap<String, Instant>,
+    sent_events: BTreeMap<String, Instant>,
     /// What was logged and did not pass since.
-    troubles: BTreeSet<(Kind, ErrorKind)>,
+    logged_errors: BTreeSet<(Kind, ErrorKind)>,
 }
 
-impl Writer {
+impl StatusWriter {
     /// Ends when there are no answers any more.
     pub(crate) async fn run(mut self) {
         let mut rng = StdRng::from_os_rng();
-        let mut backoff = Backoff::new(self.pace.retry_min, self.pace.retry_max);
-        let mut comparison = interval(self.pace.comparison);
-        comparison.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut backoff = Backoff::new(self.timing.retry_min, self.timing.retry_max);
+        let mut resync = interval(self.timing.resync);
+        resync.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let owner = self.owned.owner_references(&self.known.borrow().objects);
-            self.record.had_owner |= owner.is_some();
+            let owner = self.ownership.owner_references(&self.snapshots.borrow().objects);
+            self.history.had_owner |= owner.is_some();
             let has_lease = self.has_lease();
             let retry = if has_lease && !self.write_all().await {
                 Some(backoff.next(&mut rng))
@@ -90,105 +90,105 @@ impl Writer {
                 None
             };
             tokio::select! {
-                changed = self.answers.changed() => if changed.is_err() { return },
-                () = elected(&mut self.tenure), if !has_lease => {}
-                _ = comparison.tick() => self.record.written.clear(),
+                changed = self.results.changed() => if changed.is_err() { return },
+                () = wait_for_lease(&mut self.lease_until), if !has_lease => {}
+                _ = resync.tick() => self.history.written.clear(),
                 () = sleep(retry.unwrap_or_default()), if retry.is_some() => {}
             }
         }
     }
 
     fn has_lease(&self) -> bool {
-        self.tenure.borrow().is_some_and(|until| now() < until)
+        self.lease_until.borrow().is_some_and(|until| now() < until)
     }
 
     /// Writes all that is due. `false`: some of it may succeed soon.
     async fn write_all(&mut self) -> bool {
-        let known = Arc::clone(&self.known.borrow_and_update());
-        let answered = self.answers.borrow_and_update().clone();
-        let writes = self.due(&known, &answered, now());
+        let snapshot = Arc::clone(&self.snapshots.borrow_and_update());
+        let result = self.results.borrow_and_update().clone();
+        let writes = self.pending_writes(&snapshot, &result, now());
         let this = &*self;
         let outcomes: Vec<_> = stream::iter(writes)
             .map(|write| async {
                 let outcome = this.write(&write).await;
                 (write, outcome)
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .collect()
             .await;
         let mut is_done = true;
         for (write, outcome) in outcomes {
-            is_done &= self.learn(&write, outcome);
+            is_done &= self.handle_result(&write, outcome);
         }
         is_done
     }
 
-    fn due(&mut self, known: &Known, answered: &Answered, now: Instant) -> Vec<Write> {
-        let (answer, objects) = (&*answered.answer, &known.objects);
+    fn pending_writes(&mut self, snapshot: &Snapshot, result: &Reconciled, now: Instant) -> Vec<Write> {
+        let (desired, objects) = (&*result.desired, &snapshot.objects);
         let mut writes = Vec::new();
         // What a copy says may have been changed long ago.
-        if known.footing.standing == Standing::Synced {
-            writes.extend(diff::statuses(answer, objects));
+        if snapshot.meta.sync_state == SyncState::Synced {
+            writes.extend(diff::statuses(desired, objects));
         }
-        let since = std::mem::take(&mut self.record.unwanted);
+        let since = std::mem::take(&mut self.history.unused_since);
         // During an uninstall the pods outlive the owner. A Service that they wrote then would have none, and be left behind.
-        let is_uninstalling = self.record.had_owner && self.owned.owner_references(objects).is_none();
-        if known.footing.is_current && answered.is_current && !is_uninstalling {
-            writes.extend(diff::services(answer, objects, &self.owned, |service| {
-                if self.record.troubles.insert((Kind::Service, ErrorKind::Conflict)) {
+        let is_uninstalling = self.history.had_owner && self.ownership.owner_references(objects).is_none();
+        if snapshot.meta.is_current && result.is_current && !is_uninstalling {
+            writes.extend(diff::services(desired, objects, &self.ownership, |service| {
+                if self.history.logged_errors.insert((Kind::Service, ErrorKind::Conflict)) {
                     warn!(
                         %service,
                         "a Service that Weir does not manage has the name of a Gateway's Service; delete or rename it"
                     );
                 }
             }));
-            for removal in diff::unwanted(answer, objects, &self.owned) {
+            for removal in diff::unused(desired, objects, &self.ownership) {
                 let (_, name) = removal.target();
                 let since = since.get(name).copied().unwrap_or(now);
-                self.record.unwanted.insert(name.clone(), since);
-                if now.duration_since(since) >= self.pace.unwanted {
+                self.history.unused_since.insert(name.clone(), since);
+                if now.duration_since(since) >= self.timing.delete_delay {
                     writes.push(removal);
                 }
             }
         }
-        writes.retain(|write| self.record.allows(write, known));
-        self.record
-            .told
-            .retain(|_, since| now.duration_since(*since) < TOLD);
-        if known.footing.standing == Standing::Synced {
-            let is_new = |event: &&Event| !self.record.told.contains_key(&event_name(event));
-            writes.extend(answer.events.iter().filter(is_new).cloned().map(Write::Event));
+        writes.retain(|write| self.history.allows(write, snapshot));
+        self.history
+            .sent_events
+            .retain(|_, since| now.duration_since(*since) < EVENT_TTL);
+        if snapshot.meta.sync_state == SyncState::Synced {
+            let is_new = |event: &&Event| !self.history.sent_events.contains_key(&event_name(event));
+            writes.extend(desired.events.iter().filter(is_new).cloned().map(Write::Event));
         }
         writes
     }
 
     /// `None` where it is not for this node to write any more, or would be in vain.
-    async fn write(&self, write: &Write) -> Option<Result<(), Failure>> {
+    async fn write(&self, write: &Write) -> Option<Result<(), RequestError>> {
         let (kind, name) = write.target();
-        let former = write.former();
-        let is_outdated = former.is_some() && {
-            let known = self.known.borrow();
-            known.objects.get(kind, name).and_then(Manifest::version) != former
+        let base_version = write.base_version();
+        let is_outdated = base_version.is_some() && {
+            let snapshot = self.snapshots.borrow();
+            snapshot.objects.get(kind, name).and_then(Manifest::version) != base_version
         };
         if is_outdated || !self.has_lease() {
             return None;
         }
-        let answer = async { self.api.ask::<Value>(request(write, &self.reporter)?).await };
+        let response = async { self.api.call::<Value>(request(write, &self.reporter)?).await };
         // Ends before others may write.
-        let limit = self.pace.lease / 4;
-        let answer = timeout(limit, answer).await;
-        Some(answer.unwrap_or(Err(Failure::Silent(limit))).map(drop))
+        let limit = self.timing.lease / 4;
+        let response = timeout(limit, response).await;
+        Some(response.unwrap_or(Err(RequestError::Timeout(limit))).map(drop))
     }
 
-    fn learn_of_event(&mut self, event: &Event, outcome: Result<(), Failure>) -> bool {
+    fn handle_event_result(&mut self, event: &Event, outcome: Result<(), RequestError>) -> bool {
         if let Err(failure) = outcome {
             let error = failure.kind();
-            if error.is_passing() {
+            if error.is_transient() {
                 return false;
             }
             // Another node has told it, or told of an object that is gone.
-            let is_told = matches!(error, ErrorKind::Conflict | ErrorKind::Missing);
-            if !is_told && self.record.troubles.insert((event.kind, error)) {
+            let is_settled = matches!(error, ErrorKind::Conflict | ErrorKind::NotFound);
+            if !is_settled && self.history.logged_errors.insert((event.kind, error)) {
                 warn!(
                     %failure,
                     message = event.message,
@@ -196,39 +196,39 @@ impl Writer {
                 );
             }
         }
-        self.record.told.insert(event_name(event), now());
+        self.history.sent_events.insert(event_name(event), now());
         true
     }
 
     /// Takes in what became of a write. `false`: it may succeed soon.
-    fn learn(&mut self, write: &Write, outcome: Option<Result<(), Failure>>) -> bool {
+    fn handle_result(&mut self, write: &Write, outcome: Option<Result<(), RequestError>>) -> bool {
         let (kind, name) = write.target();
         let Some(outcome) = outcome else { return true };
         if let Write::Event(event) = write {
-            return self.learn_of_event(event, outcome);
+            return self.handle_event_result(event, outcome);
         }
         let Err(failure) = outcome else {
             match write {
-                Write::Status(_) => self.metrics.wrote_status(),
+                Write::Status(_) => self.metrics.record_status(),
                 Write::Service { .. } => info!(service = %name, "applied Gateway Service"),
                 Write::Event(_) => {}
-                Write::Removal { .. } => info!(service = %name, "deleted unused Gateway Service"),
+                Write::Delete { .. } => info!(service = %name, "deleted unused Gateway Service"),
             }
             if kind == Kind::Service {
-                self.metrics.wrote_service();
+                self.metrics.record_service();
             }
-            self.record.troubles.retain(|(other, _)| *other != kind);
-            self.record.note(write);
+            self.history.logged_errors.retain(|(other, _)| *other != kind);
+            self.history.record(write);
             return true;
         };
         let error = failure.kind();
-        self.metrics.failed(kind.resource().plural, error);
+        self.metrics.record_error(kind.resource().plural, error);
         // The object has changed, or is gone. Either is told, and worked out anew.
-        if matches!(error, ErrorKind::Conflict | ErrorKind::Missing) {
-            self.record.note(write);
+        if matches!(error, ErrorKind::Conflict | ErrorKind::NotFound) {
+            self.history.record(write);
             return true;
         }
-        if self.record.troubles.insert((kind, error)) {
+        if self.history.logged_errors.insert((kind, error)) {
             let objects = kind.resource().plural;
             if error == ErrorKind::Forbidden {
                 error!(
@@ -241,55 +241,55 @@ impl Writer {
                 warn!(objects, %name, %failure, "failed to update resource");
             }
         }
-        if error.is_passing() {
+        if error.is_transient() {
             return false;
         }
-        self.record.note(write);
+        self.history.record(write);
         true
     }
 }
 
 /// What an event is called: the same thing is told once, whichever node tells it.
 fn event_name(event: &Event) -> String {
-    let what = format!(
+    let content = format!(
         "{} {} {} {}",
         event.uid,
         event.kind.resource().kind,
         event.reason,
         event.message
     );
-    let hash: String = checksum_of(what.as_bytes())
+    let hash: String = checksum_of(content.as_bytes())
         .chars()
         .filter(char::is_ascii_alphanumeric)
         .take(16)
         .collect();
-    let beginning: String = event.name.name.chars().take(200).collect();
-    format!("{beginning}.{}", hash.to_ascii_lowercase())
+    let prefix: String = event.name.name.chars().take(200).collect();
+    format!("{prefix}.{}", hash.to_ascii_lowercase())
 }
 
-impl Record {
-    fn note(&mut self, write: &Write) {
+impl WriteHistory {
+    fn record(&mut self, write: &Write) {
         let (kind, name) = write.target();
-        let (times, from) = self.written.entry((kind, name.clone())).or_default();
-        *times += 1;
-        *from = write.former().map(str::to_owned);
+        let (count, version) = self.written.entry((kind, name.clone())).or_default();
+        *count += 1;
+        *version = write.base_version().map(str::to_owned);
     }
 
     /// Not where what was written is on its way back, nor where another changes it again and again.
-    fn allows(&mut self, write: &Write, known: &Known) -> bool {
+    fn allows(&mut self, write: &Write, snapshot: &Snapshot) -> bool {
         let (kind, name) = write.target();
-        let Some((times, from)) = self.written.get_mut(&(kind, name.clone())) else {
+        let Some((count, version)) = self.written.get_mut(&(kind, name.clone())) else {
             return true;
         };
-        if from.as_deref() == known.objects.get(kind, name).and_then(Manifest::version) {
+        if version.as_deref() == snapshot.objects.get(kind, name).and_then(Manifest::version) {
             return false;
         }
-        if *times == WRITES_MAX {
-            *times += 1;
+        if *count == WRITES_MAX {
+            *count += 1;
             let objects = kind.resource().plural;
             warn!(objects, %name, "another controller keeps overwriting this resource; limiting updates to one per minute");
         }
-        *times < WRITES_MAX
+        *count < WRITES_MAX
     }
 }
 
@@ -303,7 +303,7 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
         "apiVersion": "events.k8s.io/v1",
         "kind": "Event",
         "metadata": {"namespace": namespace, "name": event_name(event)},
-        "eventTime": time_of_day(),
+        "eventTime": timestamp(),
         "reportingController": "weir-gateway.github.io/gateway",
         "reportingInstance": reporter.chars().take(REPORTER_CHARS_MAX).collect::<String>(),
         "action": "Reconcile",
@@ -324,11 +324,11 @@ fn event_request(event: &Event, reporter: &str) -> Request<Vec<u8>> {
         .expect("names of objects stand in addresses")
 }
 
-fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, Failure> {
+fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, RequestError> {
     let (kind, name) = write.target();
     let namespace = kind.resource().is_namespaced.then_some(name.namespace.as_str());
     let requests = requests(kind, namespace);
-    let params = PatchParams::apply(MANAGER);
+    let params = PatchParams::apply(FIELD_MANAGER);
     Ok(match write {
         Write::Event(event) => event_request(event, reporter),
         Write::Status(status) => {
@@ -344,9 +344,9 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, Failure> {
         Write::Service { service, .. } => {
             requests.patch(&name.name, &params.force(), &Patch::Apply(service))?
         }
-        Write::Removal { uid, former, .. } => {
+        Write::Delete { uid, base_version, .. } => {
             let preconditions = Preconditions {
-                resource_version: former.clone(),
+                resource_version: base_version.clone(),
                 uid: uid.clone(),
             };
             requests.delete(&name.name, &DeleteParams::default().preconditions(preconditions))?
@@ -355,8 +355,8 @@ fn request(write: &Write, reporter: &str) -> Result<Request<Vec<u8>>, Failure> {
 }
 
 /// Waits until this node has the lease.
-async fn elected(tenure: &mut watch::Receiver<Tenure>) {
-    if tenure.wait_for(Option::is_some).await.is_err() {
+async fn wait_for_lease(lease_until: &mut watch::Receiver<LeaderUntil>) {
+    if lease_until.wait_for(Option::is_some).await.is_err() {
         std::future::pending::<()>().await;
     }
 }

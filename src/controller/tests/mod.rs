@@ -11,75 +11,75 @@ use std::time::Duration;
 use cluster_tests::api_server::{Fault, Name as ApiName, Server};
 use serde_json::{Value, json};
 use tokio::sync::watch;
-use weir_kubernetes::{Answer, Kind, Name, Objects};
+use weir_kubernetes::{Translation, Kind, Name, Objects};
 
-use crate::client::Access;
+use crate::client::ClientConfig;
 use crate::clock::now;
-use crate::controller::{Handle, attend};
-use crate::options::{Options, Pace, Writing};
-use crate::reflector::Standing;
+use crate::controller::{Handle, start_controller};
+use crate::options::{Options, Timing, LeaderOptions};
+use crate::reflector::SyncState;
 
 /// For whatever a test waits for.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// So fast that no test waits long, and slow enough for a busy machine to keep up.
-const PACE: Pace = Pace {
-    gather: Duration::from_millis(1),
-    statuses: Duration::from_millis(20),
-    patience: DEADLINE,
-    silence: Duration::from_secs(2),
+const TIMING: Timing = Timing {
+    batch_delay: Duration::from_millis(1),
+    status_delay: Duration::from_millis(20),
+    sync_timeout: DEADLINE,
+    watch_timeout: Duration::from_secs(2),
     retry_min: Duration::from_millis(5),
     retry_max: Duration::from_millis(50),
-    look_again: Duration::from_millis(50),
+    crd_poll: Duration::from_millis(50),
     lease: Duration::from_secs(3),
-    renewal: Duration::from_millis(300),
-    comparison: Duration::from_millis(200),
-    unwanted: Duration::from_millis(500),
-    copy: Duration::from_millis(1),
+    renew_interval: Duration::from_millis(300),
+    resync: Duration::from_millis(200),
+    delete_delay: Duration::from_millis(500),
+    cache_interval: Duration::from_millis(1),
 };
 
 /// A node, and the objects that it was handed last.
 struct Node {
     handle: Handle,
-    seen: watch::Receiver<Objects>,
+    objects: watch::Receiver<Objects>,
 }
 
 impl Node {
     fn start(options: Options) -> Self {
-        Self::answering(options, |_| Answer::default())
+        Self::with_translation(options, |_| Translation::default())
     }
 
-    fn answering(options: Options, answer: impl Fn(&Objects) -> Answer + Send + Sync + 'static) -> Self {
+    fn with_translation(options: Options, answer: impl Fn(&Objects) -> Translation + Send + Sync + 'static) -> Self {
         let (sender, seen) = watch::channel(Objects::default());
         let on_objects = move |objects: Objects| {
             let answer = answer(&objects);
             sender.send_replace(objects);
             answer
         };
-        let handle = attend(options, references, on_objects).unwrap();
-        Self { handle, seen }
+        let handle = start_controller(options, references, on_objects).unwrap();
+        Self { handle, objects: seen }
     }
 
-    fn standing(&self) -> Standing {
-        *self.handle.standing().borrow()
+    fn sync_state(&self) -> SyncState {
+        *self.handle.sync_state().borrow()
     }
 
     fn names(&self, kind: Kind) -> Vec<String> {
-        self.seen
+        self.objects
             .borrow()
-            .of(kind)
+            .iter(kind)
             .map(|(name, _)| name.to_string())
             .collect()
     }
 
     /// Waits until this node knows exactly what `server` has.
-    async fn knows_all_of(&self, server: &Server) {
+    async fn wait_for_sync(&self, server: &Server) {
         until("the node knows what a fresh list would tell", || {
-            let seen = self.seen.borrow();
-            self.standing() == Standing::Synced
+            let seen = self.objects.borrow();
+            self.sync_state() == SyncState::Synced
                 && Kind::ALL.into_iter().all(|kind| {
                     let objects = seen
-                        .of(kind)
+                        .iter(kind)
                         .map(|(name, object)| (api_name(name), object.to_value()));
                     objects.collect::<BTreeMap<_, _>>() == server.objects(kind.resource().plural)
                 })
@@ -96,16 +96,16 @@ fn api_name(name: &Name) -> ApiName {
 fn references(objects: &Objects) -> BTreeSet<(Kind, Name)> {
     let numbered = (0..20).map(|number| format!("object-{number}"));
     let names = numbered.chain(["tls", "release", "last"].map(str::to_owned));
-    let of_gateways = objects.of(Kind::Gateway).map(|(name, _)| name.clone());
+    let of_gateways = objects.iter(Kind::Gateway).map(|(name, _)| name.clone());
     let names = names.map(|name| Name::new("shop", name)).chain(of_gateways);
     names.map(|name| (Kind::Secret, name)).collect()
 }
 
 /// Looks again and again until `holds`.
-async fn until(what: &str, mut holds: impl FnMut() -> bool) {
+async fn until(description: &str, mut holds: impl FnMut() -> bool) {
     let deadline = now() + DEADLINE;
     while !holds() {
-        assert!(now() < deadline, "not within {DEADLINE:?}: {what}");
+        assert!(now() < deadline, "not within {DEADLINE:?}: {description}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -119,14 +119,14 @@ async fn options(server: &Server) -> Options {
         namespace: access.namespace().to_owned(),
         access,
         namespaces: Vec::new(),
-        writing: None,
-        copy: None,
-        pace: PACE,
+        leader: None,
+        cache_file: None,
+        timing: TIMING,
     }
 }
 
 /// By a kubeconfig in `folder`.
-async fn access(folder: &Path, cluster: &Value, user: &Value) -> Access {
+async fn access(folder: &Path, cluster: &Value, user: &Value) -> ClientConfig {
     let kubeconfig = json!({
         "apiVersion": "v1",
         "kind": "Config",
@@ -137,11 +137,11 @@ async fn access(folder: &Path, cluster: &Value, user: &Value) -> Access {
     });
     let path = folder.join("kubeconfig");
     std::fs::write(&path, kubeconfig.to_string()).unwrap();
-    Access::from_kubeconfig(&path).await.unwrap()
+    ClientConfig::from_kubeconfig(&path).await.unwrap()
 }
 
 /// Some objects of several kinds.
-fn furnish(server: &Server) {
+fn populate(server: &Server) {
     server.put("Namespace", "", "shop", json!({}));
     server.put("GatewayClass", "", "weir", json!({"spec": {}}));
     server.put("Gateway", "shop", "web", json!({"spec": {"listeners": []}}));

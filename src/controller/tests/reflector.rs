@@ -14,13 +14,13 @@ use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 
 use super::*;
-use crate::client::AccessError;
+use crate::client::ClientError;
 use crate::client::request::{Api, requests};
 
 #[tokio::test]
 async fn lists_come_in_pages_and_changes_after_them() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     for route in 0..600 {
         server.put(
             "HTTPRoute",
@@ -30,7 +30,7 @@ async fn lists_come_in_pages_and_changes_after_them() {
         );
     }
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
     let pages = server.calls();
     let pages = pages
         .iter()
@@ -39,7 +39,7 @@ async fn lists_come_in_pages_and_changes_after_them() {
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     server.delete("HTTPRoute", &ApiName::new("shop", "b"));
     server.put("HTTPRoute", "shop", "new", json!({"spec": {"change": 1}}));
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
     let lists = server.calls();
     let lists = lists
         .iter()
@@ -48,132 +48,132 @@ async fn lists_come_in_pages_and_changes_after_them() {
 }
 
 #[tokio::test]
-async fn a_list_whose_pages_are_lost_comes_at_once() {
+async fn an_expired_paginated_list_is_repeated_without_pages() {
     let server = Server::start().await;
     for route in 0..300 {
         server.put("HTTPRoute", "shop", &format!("route-{route}"), json!({}));
     }
-    server.set_fault("HTTPRoute", Fault::LostPages);
+    server.set_fault("HTTPRoute", Fault::ExpiredPages);
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
-    assert!(server.fired("HTTPRoute") > 0);
+    node.wait_for_sync(&server).await;
+    assert!(server.fault_count("HTTPRoute") > 0);
 }
 
 #[tokio::test]
 async fn no_change_is_missed_by_a_watch_that_ends_breaks_or_falls_silent() {
-    for fault in [Fault::Cut, Fault::Short, Fault::Silent] {
+    for fault in [Fault::TruncatedWatch, Fault::ShortWatch, Fault::SilentWatch] {
         let server = Server::start().await;
-        furnish(&server);
+        populate(&server);
         let node = Node::start(options(&server).await);
-        node.knows_all_of(&server).await;
+        node.wait_for_sync(&server).await;
         server.set_fault("HTTPRoute", fault);
         for change in 1..4 {
             server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": change}}));
             server.put("HTTPRoute", "shop", &format!("new-{change}"), json!({}));
-            let fired = server.fired("HTTPRoute");
-            until("the fault does something", || server.fired("HTTPRoute") > fired).await;
+            let fired = server.fault_count("HTTPRoute");
+            until("the fault does something", || server.fault_count("HTTPRoute") > fired).await;
         }
-        if fault != Fault::Silent {
+        if fault != Fault::SilentWatch {
             server.set_fault("HTTPRoute", None);
         }
-        node.knows_all_of(&server).await;
+        node.wait_for_sync(&server).await;
     }
 }
 
 #[tokio::test]
 async fn versions_that_are_forgotten_lead_to_another_list() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
-    server.set_away(true);
+    node.wait_for_sync(&server).await;
+    server.set_down(true);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.put("HTTPRoute", "shop", "new", json!({}));
     server.compact();
-    server.set_away(false);
-    node.knows_all_of(&server).await;
-    assert!(server.fired("HTTPRoute") > 0);
+    server.set_down(false);
+    node.wait_for_sync(&server).await;
+    assert!(server.fault_count("HTTPRoute") > 0);
 }
 
 #[tokio::test]
 async fn a_node_waits_for_required_kinds_and_does_without_the_others() {
     let server = Server::start().await;
-    furnish(&server);
-    server.set_fault("Secret", Fault::Code(403));
-    server.set_fault("Ingress", Fault::Code(403));
-    server.set_fault("KongPlugin", Fault::UnknownAndForbidden);
+    populate(&server);
+    server.set_fault("Secret", Fault::Status(403));
+    server.set_fault("Ingress", Fault::Status(403));
+    server.set_fault("KongPlugin", Fault::Forbidden);
     let mut options = options(&server).await;
-    options.pace.patience = Duration::from_millis(100);
+    options.timing.sync_timeout = Duration::from_millis(100);
     let node = Node::start(options);
     until("Secrets are refused for longer than the node's patience", || {
-        server.fired("Secret") > 10 && node.handle.metrics().forbidden() == ["secrets"]
+        server.fault_count("Secret") > 10 && node.handle.metrics().forbidden() == ["secrets"]
     })
     .await;
-    assert_eq!(node.standing(), Standing::Waiting);
+    assert_eq!(node.sync_state(), SyncState::Waiting);
     server.set_fault("Secret", None);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
     // A right that is lost again takes nothing away.
-    server.set_fault("Secret", Fault::Code(403));
-    server.set_away(true);
-    server.set_away(false);
-    let fired = server.fired("Secret");
-    until("Secrets are refused again", || server.fired("Secret") > fired + 2).await;
+    server.set_fault("Secret", Fault::Status(403));
+    server.set_down(true);
+    server.set_down(false);
+    let fired = server.fault_count("Secret");
+    until("Secrets are refused again", || server.fault_count("Secret") > fired + 2).await;
     assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
 }
 
 #[tokio::test]
 async fn a_kind_that_the_cluster_does_not_know_is_looked_for_until_it_does() {
     let server = Server::start().await;
-    furnish(&server);
-    server.set_fault("GRPCRoute", Fault::Unknown);
+    populate(&server);
+    server.set_fault("GRPCRoute", Fault::NotInstalled);
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
     server.put("GRPCRoute", "shop", "calls", json!({}));
     server.set_fault("GRPCRoute", None);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
-async fn a_404_of_whoever_stands_before_the_api_server_empties_nothing() {
+async fn a_404_from_a_proxy_removes_nothing() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
-    server.set_fault("HTTPRoute", Fault::Code(404));
-    server.set_away(true);
-    server.set_away(false);
-    until("routes are asked for", || server.fired("HTTPRoute") > 3).await;
+    node.wait_for_sync(&server).await;
+    server.set_fault("HTTPRoute", Fault::Status(404));
+    server.set_down(true);
+    server.set_down(false);
+    until("routes are asked for", || server.fault_count("HTTPRoute") > 3).await;
     assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
     server.set_fault("HTTPRoute", None);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
-async fn a_server_that_has_too_much_to_do_is_asked_again() {
+async fn throttled_requests_are_retried() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     server.set_fault("HTTPRoute", Fault::Throttled);
     let options = options(&server).await;
     let request = requests(Kind::HttpRoute, None)
         .list(&ListParams::default())
         .unwrap();
-    let answer = Api(options.access.client().unwrap()).ask::<Value>(request).await;
+    let answer = Api(options.access.client().unwrap()).call::<Value>(request).await;
     assert_eq!(answer.unwrap_err().retry_after(), Duration::from_secs(1));
     let node = Node::start(options);
-    until("it is asked", || server.fired("HTTPRoute") > 0).await;
+    until("it is asked", || server.fault_count("HTTPRoute") > 0).await;
     server.set_fault("HTTPRoute", None);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
 async fn an_api_server_that_is_away_empties_nothing() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = Node::start(options(&server).await);
-    node.knows_all_of(&server).await;
-    let before = node.seen.borrow().clone();
-    server.set_away(true);
+    node.wait_for_sync(&server).await;
+    let before = node.objects.borrow().clone();
+    server.set_down(true);
     let errors = || {
         let mut errors = 0;
         for metric in crate::ApiserverMetrics::METRICS
@@ -186,45 +186,45 @@ async fn an_api_server_that_is_away_empties_nothing() {
     };
     until("every kind is missed", || errors() >= Kind::ALL.len()).await;
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
-    assert_eq!(*node.seen.borrow(), before);
-    assert_eq!(node.standing(), Standing::Synced);
-    server.set_away(false);
-    node.knows_all_of(&server).await;
+    assert_eq!(*node.objects.borrow(), before);
+    assert_eq!(node.sync_state(), SyncState::Synced);
+    server.set_down(false);
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
-async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
+async fn a_start_without_the_api_server_uses_the_cache() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let folder = tempfile::tempdir().unwrap();
     let mut options = options(&server).await;
-    options.copy = Some(folder.path().join("objects"));
+    options.cache_file = Some(folder.path().join("objects"));
     let node = Node::start(options.clone());
-    node.knows_all_of(&server).await;
-    let before = node.seen.borrow().clone();
-    let copy = crate::reflector::object_cache::CopyFile(folder.path().join("objects"));
+    node.wait_for_sync(&server).await;
+    let before = node.objects.borrow().clone();
+    let copy = crate::reflector::object_cache::ObjectCache(folder.path().join("objects"));
     until("all of it is copied", || {
         copy.read().ok().flatten().as_ref() == Some(&before)
     })
     .await;
     node.handle.stop().await;
 
-    server.set_away(true);
-    options.pace.patience = Duration::from_millis(100);
+    server.set_down(true);
+    options.timing.sync_timeout = Duration::from_millis(100);
     let node = Node::start(options.clone());
-    until("the copy is in use", || node.standing() == Standing::Copy).await;
-    assert_eq!(*node.seen.borrow(), before);
+    until("the copy is in use", || node.sync_state() == SyncState::Cached).await;
+    assert_eq!(*node.objects.borrow(), before);
     server.delete("HTTPRoute", &ApiName::new("shop", "a"));
-    server.set_away(false);
-    node.knows_all_of(&server).await;
+    server.set_down(false);
+    node.wait_for_sync(&server).await;
     node.handle.stop().await;
 
     // One that is damaged is no reason not to start. It is looked at before a node does without what it may not see.
     fs::write(folder.path().join("objects"), "weir").unwrap();
-    server.set_fault("Ingress", Fault::Code(403));
+    server.set_fault("Ingress", Fault::Status(403));
     let node = Node::start(options);
     until("the API server is believed", || {
-        node.standing() == Standing::Synced
+        node.sync_state() == SyncState::Synced
     })
     .await;
     assert_eq!(node.names(Kind::HttpRoute), ["shop/b"]);
@@ -233,7 +233,7 @@ async fn a_start_without_the_api_server_is_by_the_copy_on_disk() {
 #[tokio::test]
 async fn only_what_may_be_needed_is_asked_for() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     server.put("Secret", "shop", "release", json!({"type": "helm.sh/release.v1"}));
     server.put("HTTPRoute", "other", "c", json!({}));
     server.put("Service", "weir", "own", json!({}));
@@ -241,7 +241,7 @@ async fn only_what_may_be_needed_is_asked_for() {
     let mut options = options(&server).await;
     options.namespaces = vec!["shop".to_owned()];
     let node = Node::start(options);
-    until("the node knows all", || node.standing() == Standing::Synced).await;
+    until("the node knows all", || node.sync_state() == SyncState::Synced).await;
     assert_eq!(node.names(Kind::Secret), ["shop/tls"]);
     assert_eq!(node.names(Kind::HttpRoute), ["shop/a", "shop/b"]);
     assert_eq!(node.names(Kind::Service), ["shop/cart", "weir/own"]);
@@ -270,13 +270,13 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
     }
     let name = Name::new("team", "web");
     let (torn, was_torn) = watch::channel(false);
-    let node = Node::answering(options(&server).await, move |objects| {
-        if objects.of(Kind::Gateway).count() != objects.of(Kind::Secret).count() {
+    let node = Node::with_translation(options(&server).await, move |objects| {
+        if objects.iter(Kind::Gateway).count() != objects.iter(Kind::Secret).count() {
             torn.send_replace(true);
         }
-        Answer::default()
+        Translation::default()
     });
-    until("the node is synced", || node.standing() == Standing::Synced).await;
+    until("the node is synced", || node.sync_state() == SyncState::Synced).await;
     server.put("Gateway", "team", "web", json!({}));
     until("the Secret is loaded", || {
         node.names(Kind::Secret) == ["team/web"]
@@ -285,7 +285,7 @@ async fn secrets_are_loaded_together_with_the_first_reference_and_dropped_with_t
     server.put("Secret", "team", "unrelated", json!({"data": {"a": "2"}}));
     server.put("Secret", "team", "web", json!({"data": {"a": "2"}}));
     until("the Secret is updated", || {
-        let seen = node.seen.borrow();
+        let seen = node.objects.borrow();
         seen.get(Kind::Secret, &name)
             .is_some_and(|secret| secret.to_value()["data"]["a"] == "2")
     })
@@ -323,7 +323,7 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
         .with_single_cert(vec![cert.der().clone()], private)
         .unwrap();
     let server = Server::start_with(Some(TlsAcceptor::from(Arc::new(tls)))).await;
-    furnish(&server);
+    populate(&server);
     let folder = tempfile::tempdir().unwrap();
     let token = folder.path().join("token");
     fs::write(&token, "secret").unwrap();
@@ -334,7 +334,7 @@ async fn a_node_shows_its_token_to_a_server_whose_certificate_it_trusts() {
     let mut options = options(&server).await;
     options.access = access(folder.path(), &cluster, &json!({"tokenFile": token})).await;
     let node = Node::start(options);
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
     assert!(
         server
             .calls()
@@ -349,8 +349,8 @@ async fn a_kubeconfig_that_cannot_be_used_is_named() {
     let path = folder.path().join("kubeconfig");
     for text in ["", "clusters: 7", "current-context: none"] {
         fs::write(&path, text).unwrap();
-        let error = Access::from_kubeconfig(&path).await.unwrap_err();
-        assert!(matches!(error, AccessError::Kubeconfig { .. }), "{error}");
+        let error = ClientConfig::from_kubeconfig(&path).await.unwrap_err();
+        assert!(matches!(error, ClientError::Kubeconfig { .. }), "{error}");
         assert!(error.to_string().contains("kubeconfig"), "{error}");
     }
 }
@@ -361,18 +361,18 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
     println!("seed {seed}");
     let rng = &mut StdRng::seed_from_u64(seed);
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = Node::start(options(&server).await);
     let kinds = [Kind::HttpRoute, Kind::Gateway, Kind::Secret, Kind::EndpointSlice];
     let faults = [
         None,
-        Some(Fault::Code(500)),
-        Some(Fault::Code(403)),
-        Some(Fault::Code(404)),
-        Some(Fault::Code(410)),
-        Some(Fault::Cut),
-        Some(Fault::Short),
-        Some(Fault::LostPages),
+        Some(Fault::Status(500)),
+        Some(Fault::Status(403)),
+        Some(Fault::Status(404)),
+        Some(Fault::Status(410)),
+        Some(Fault::TruncatedWatch),
+        Some(Fault::ShortWatch),
+        Some(Fault::ExpiredPages),
     ];
     for _ in 0..400 {
         let kind = *kinds.choose(rng).unwrap();
@@ -387,7 +387,7 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
             10..15 => server.delete(kind.resource().kind, &ApiName::new("shop", name)),
             15..18 => server.set_fault(kind.resource().kind, *faults.choose(rng).unwrap()),
             18 => server.compact(),
-            _ => server.set_away(rng.random()),
+            _ => server.set_down(rng.random()),
         }
         // So that faults come at any point of a request.
         tokio::time::sleep(Duration::from_millis(rng.random_range(0..5))).await;
@@ -395,6 +395,6 @@ async fn after_any_faults_the_node_knows_what_a_fresh_list_would_tell() {
     for kind in kinds {
         server.set_fault(kind.resource().kind, None);
     }
-    server.set_away(false);
-    node.knows_all_of(&server).await;
+    server.set_down(false);
+    node.wait_for_sync(&server).await;
 }

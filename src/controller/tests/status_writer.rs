@@ -9,27 +9,27 @@ use weir_kubernetes::{Event, Status};
 use super::*;
 
 /// The label of Weir's Services.
-const OF: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
+const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "weir");
 
-async fn writing(server: &Server, node: &str) -> Options {
+async fn leader_options(server: &Server, node: &str) -> Options {
     Options {
-        writing: Some(Writing {
+        leader: Some(LeaderOptions {
             owner: "weir-peers".to_owned(),
             lease: "weir".to_owned(),
-            node: node.to_owned(),
-            service_labels: [(OF.0.to_owned(), OF.1.to_owned())].into(),
+            identity: node.to_owned(),
+            service_labels: [(MANAGED_BY.0.to_owned(), MANAGED_BY.1.to_owned())].into(),
         }),
         ..options(server).await
     }
 }
 
-fn trees(objects: &Objects, kind: Kind) -> impl Iterator<Item = (&Name, Value)> {
-    objects.of(kind).map(|(name, object)| (name, object.to_value()))
+fn json_objects(objects: &Objects, kind: Kind) -> impl Iterator<Item = (&Name, Value)> {
+    objects.iter(kind).map(|(name, object)| (name, object.to_value()))
 }
 
 /// Each route is to say how often it was changed and who wrote that, and each Gateway has a Service.
-fn answer(node: &str, objects: &Objects) -> Answer {
-    let routes = trees(objects, Kind::HttpRoute).filter(|(_, route)| {
+fn translate(node: &str, objects: &Objects) -> Translation {
+    let routes = json_objects(objects, Kind::HttpRoute).filter(|(_, route)| {
         let seen = &route["status"]["seen"];
         seen.is_null() || *seen != route["spec"]
     });
@@ -39,39 +39,39 @@ fn answer(node: &str, objects: &Objects) -> Answer {
         resource_version: route["metadata"]["resourceVersion"].as_str().unwrap().to_owned(),
         status: json!({"seen": route["spec"], "by": node}).into(),
     });
-    let services = trees(objects, Kind::Gateway).map(|(name, gateway)| {
+    let services = json_objects(objects, Kind::Gateway).map(|(name, gateway)| {
         json!({
-            "metadata": {"namespace": "weir", "name": name.name, "labels": {OF.0: OF.1}},
+            "metadata": {"namespace": "weir", "name": name.name, "labels": {MANAGED_BY.0: MANAGED_BY.1}},
             "spec": {"type": "LoadBalancer", "ports": gateway["spec"]["ports"]},
         })
     });
-    Answer {
+    Translation {
         statuses: statuses.collect(),
         services: services.collect(),
-        ..Answer::default()
+        ..Translation::default()
     }
 }
 
 #[tokio::test]
-async fn what_is_to_be_told_of_an_object_is_told_once_by_whoever_writes() {
+async fn the_leader_creates_each_event_once() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let telling = |objects: &Objects| {
-        let events = trees(objects, Kind::HttpRoute).map(|(name, route)| Event {
+        let events = json_objects(objects, Kind::HttpRoute).map(|(name, route)| Event {
             kind: Kind::HttpRoute,
             name: name.clone(),
             uid: text(&route["metadata"]["uid"]),
             reason: "BackendNotFound".to_owned(),
             message: format!("change {}", route["spec"]["change"]),
         });
-        Answer {
+        Translation {
             events: events.collect(),
-            ..Answer::default()
+            ..Translation::default()
         }
     };
     let _nodes = [
-        Node::answering(writing(&server, "one").await, telling),
-        Node::answering(writing(&server, "two").await, telling),
+        Node::with_translation(leader_options(&server, "one").await, telling),
+        Node::with_translation(leader_options(&server, "two").await, telling),
     ];
     let notes = || {
         let events = server.objects("events");
@@ -104,11 +104,11 @@ fn text(value: &Value) -> String {
 }
 
 async fn start(server: &Server, name: &'static str) -> Node {
-    Node::answering(writing(server, name).await, move |objects| answer(name, objects))
+    Node::with_translation(leader_options(server, name).await, move |objects| translate(name, objects))
 }
 
-fn furnish(server: &Server) {
-    super::furnish(server);
+fn populate(server: &Server) {
+    super::populate(server);
     server.put(
         "Gateway",
         "shop",
@@ -142,7 +142,7 @@ fn services(server: &Server) -> Vec<String> {
 #[tokio::test]
 async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_it_resigns() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     for route in 0..50 {
         server.put(
             "HTTPRoute",
@@ -151,14 +151,14 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
             json!({"spec": {"change": 0}}),
         );
     }
-    let mut options = writing(&server, "a").await;
+    let mut options = leader_options(&server, "a").await;
     // Nothing is written that only another look finds.
-    options.pace.comparison = DEADLINE;
-    let a = Node::answering(options, |objects| answer("a", objects));
+    options.timing.resync = DEADLINE;
+    let a = Node::with_translation(options, |objects| translate("a", objects));
     until("one writes", || writers(&server).len() == 52).await;
     let b = start(&server, "b").await;
-    b.knows_all_of(&server).await;
-    a.knows_all_of(&server).await;
+    b.wait_for_sync(&server).await;
+    a.wait_for_sync(&server).await;
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("the change is written", || writers(&server).len() == 52).await;
     assert!(writers(&server).iter().all(|writer| writer == "a"));
@@ -170,15 +170,15 @@ async fn one_of_two_nodes_writes_each_status_once_and_the_other_takes_over_when_
     until("another has the lease", || holder() == "b").await;
     server.put("HTTPRoute", "shop", "b", json!({"spec": {"change": 2}}));
     until("the other writes", || writers(&server).contains(&"b".to_owned())).await;
-    b.knows_all_of(&server).await;
-    a.knows_all_of(&server).await;
+    b.wait_for_sync(&server).await;
+    a.wait_for_sync(&server).await;
     a.handle.stop().await;
 }
 
 #[tokio::test]
 async fn who_loses_the_lease_gets_it_again() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = start(&server, "a").await;
     until("it writes", || writers(&server).len() == 2).await;
     // As if another had taken it and then died.
@@ -188,30 +188,30 @@ async fn who_loses_the_lease_gets_it_again() {
     until("it has the lease again", || holder() == "a").await;
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("it writes again", || writers(&server).len() == 2).await;
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
-async fn a_status_that_follows_from_an_older_object_is_worked_out_anew() {
+async fn an_outdated_status_is_recomputed() {
     let server = Server::start().await;
-    furnish(&server);
-    server.set_fault("HTTPRoute", Fault::Overtaken);
+    populate(&server);
+    server.set_fault("HTTPRoute", Fault::StatusConflict);
     let node = start(&server, "a").await;
     until("all statuses fit their objects", || writers(&server).len() == 2).await;
-    assert_eq!(server.fired("HTTPRoute"), 1);
+    assert_eq!(server.fault_count("HTTPRoute"), 1);
     let overtaken = server.objects("httproutes");
     assert!(
         overtaken
             .values()
             .any(|route| route["status"]["seen"]["overtaken"] == true)
     );
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
 async fn what_could_not_be_written_is_written_later() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let node = start(&server, "a").await;
     until("it writes", || writers(&server).len() == 2).await;
     // Also what the API server refuses for good, as for want of a right: somebody may grant it.
@@ -223,13 +223,13 @@ async fn what_could_not_be_written_is_written_later() {
         server.set_write_fault(None);
         until("it is written", || writers(&server).len() == 2).await;
     }
-    node.knows_all_of(&server).await;
+    node.wait_for_sync(&server).await;
 }
 
 #[tokio::test]
 async fn each_gateway_has_its_service_as_long_as_there_is_one() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     server.put("Service", "weir", "admin", json!({"spec": {}}));
     let _node = start(&server, "a").await;
     until("the Service is made", || services(&server) == ["admin", "web"]).await;
@@ -248,7 +248,7 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
         "Service",
         "weir",
         "web",
-        json!({"metadata": {"labels": {OF.0: OF.1}}, "spec": {"ports": []}}),
+        json!({"metadata": {"labels": {MANAGED_BY.0: MANAGED_BY.1}}, "spec": {"ports": []}}),
     );
     until("another's change is undone", || {
         ports().as_array().unwrap().len() == 2
@@ -261,16 +261,16 @@ async fn each_gateway_has_its_service_as_long_as_there_is_one() {
 #[tokio::test]
 async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     let server = Server::start().await;
-    furnish(&server);
+    populate(&server);
     let a = start(&server, "a").await;
     until("the Service is made", || services(&server) == ["web"]).await;
     a.handle.stop().await;
 
-    server.set_fault("Gateway", Fault::Code(403));
-    let mut options = writing(&server, "b").await;
-    options.pace.patience = Duration::from_millis(100);
-    options.pace.unwanted = Duration::ZERO;
-    let b = Node::answering(options, |objects| answer("b", objects));
+    server.set_fault("Gateway", Fault::Status(403));
+    let mut options = leader_options(&server, "b").await;
+    options.timing.sync_timeout = Duration::from_millis(100);
+    options.timing.delete_delay = Duration::ZERO;
+    let b = Node::with_translation(options, |objects| translate("b", objects));
     server.put("HTTPRoute", "shop", "a", json!({"spec": {"change": 1}}));
     until("it writes, without Gateways", || {
         writers(&server).contains(&"b".to_owned())
@@ -287,7 +287,7 @@ async fn no_service_is_removed_by_a_node_that_does_not_know_the_gateways() {
     let now = comparisons();
     until("some time passes", || comparisons() > now + 4).await;
     server.set_fault("Gateway", None);
-    b.knows_all_of(&server).await;
+    b.wait_for_sync(&server).await;
     assert!(
         writes(&server, "services")
             .iter()

@@ -6,9 +6,9 @@ use weir_rules::{SyncMode, UnixMillis};
 use crate::replica::ReplicaId;
 
 /// Why a replica takes no share of a window. Nothing changed; asking again later may succeed, except after
-/// [`Blocked::Leaving`], [`Blocked::Superseded`] and [`Blocked::Forgotten`], which are final.
+/// [`NoShareReason::Leaving`], [`NoShareReason::Superseded`] and [`NoShareReason::Forgotten`], which are final.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Blocked {
+pub enum NoShareReason {
     /// The window has not started by this replica's clock.
     #[error("the window has not started yet")]
     NotStarted,
@@ -70,7 +70,7 @@ pub enum Blocked {
         mode: Option<SyncMode>,
     },
     /// A switch to bounded mode that this replica follows has not reached the window.
-    #[error("this window started {}; bounded mode applies to later windows", former_text(.former))]
+    #[error("this window started {}; bounded mode applies to later windows", previous_mode_text(.former))]
     Switched {
         /// The mode that this node announced for the window, where it is known.
         former: Option<SyncMode>,
@@ -93,7 +93,7 @@ fn since_text(since: &Option<UnixMillis>) -> String {
     since.map_or(String::new(), |at| format!(" (dead since {at})"))
 }
 
-fn former_text(former: &Option<SyncMode>) -> String {
+fn previous_mode_text(former: &Option<SyncMode>) -> String {
     former.map_or_else(
         || "before the mode switch was announced".to_owned(),
         |mode| format!("in {mode} mode"),

@@ -24,16 +24,16 @@ pub(crate) mod share_source;
 mod tokens;
 pub(crate) mod transfer;
 
-pub use escrow::Sight;
+pub use escrow::MemberInfo;
 pub use escrow::{
-    AnnouncedMode, Escrow, EscrowReading, EscrowStatus, ForgetError, Logs, Outcome, PeriodStatus, WillStatus,
+    AnnouncedMode, Escrow, EscrowStats, EscrowStatus, ForgetError, LogProgress, EscrowChanges, PeriodStatus, HandoffStatus,
     grace,
 };
-pub use handoff::{Bequest, Estate, EstateError, EstateRecord, Will, heir};
-pub use ineligibility::Blocked;
+pub use handoff::{HandoffEntry, HandoffState, HandoffError, HandoffRecord, Handoff, choose_successor};
+pub use ineligibility::NoShareReason;
 pub use record::{RecordError, RosterRecord};
 pub use roster::{MemberStatus, Roster, RosterConfig};
 pub use share::{Membership, ShareTable, priority, replica_hash};
 pub use share_source::{NoShares, Shares};
-pub use tokens::{Account, Answer, Ask, Rights, allowance};
+pub use tokens::{TokenAccount, TokenReply, TokenRequest, TokenExchange, allowance};
 pub use transfer::TransferStats;

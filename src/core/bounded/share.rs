@@ -23,7 +23,7 @@ pub struct Membership {
     holder: usize,
     members: Arc<[Member]>,
     /// The holder goes on alone with windows that others may have spent from.
-    resumes: bool,
+    is_resumed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -54,15 +54,15 @@ impl Membership {
             start,
             holder,
             members,
-            resumes: false,
+            is_resumed: false,
         })
     }
 
     /// The same, of windows that were in progress when their only member came: whoever spent from them before is gone,
     /// and what they spent is to be taken off.
-    pub(super) fn resuming(self) -> Self {
+    pub(super) fn resumed(self) -> Self {
         Self {
-            resumes: true,
+            is_resumed: true,
             ..self
         }
     }
@@ -141,7 +141,7 @@ pub fn priority(replica: &ReplicaId, key: KeyHash, window: Window) -> u64 {
 #[derive(Debug)]
 pub struct ShareTable {
     owner: ReplicaId,
-    held: ArcSwap<Vec<Arc<Membership>>>,
+    memberships: ArcSwap<Vec<Arc<Membership>>>,
 }
 
 impl ShareTable {
@@ -150,16 +150,16 @@ impl ShareTable {
     pub fn new(owner: ReplicaId) -> Self {
         Self {
             owner,
-            held: ArcSwap::default(),
+            memberships: ArcSwap::default(),
         }
     }
 
     /// Replaces what is held. Several memberships of one start add up.
-    pub fn replace(&self, held: impl IntoIterator<Item = Arc<Membership>>) {
-        let mut held: Vec<_> = held.into_iter().collect();
+    pub fn replace(&self, memberships: impl IntoIterator<Item = Arc<Membership>>) {
+        let mut memberships: Vec<_> = memberships.into_iter().collect();
         // The newest start first: new rows are mostly of windows that just began.
-        held.sort_by_key(|membership| Reverse(membership.start));
-        self.held.store(Arc::new(held));
+        memberships.sort_by_key(|membership| Reverse(membership.start));
+        self.memberships.store(Arc::new(memberships));
     }
 
     /// The shares of `limit` that those replicas hold which `counts`: with what was inherited, to be spent
@@ -167,14 +167,14 @@ impl ShareTable {
     #[must_use]
     pub fn share_of(
         &self,
-        counts: impl Fn(&ReplicaId) -> bool,
+        is_included: impl Fn(&ReplicaId) -> bool,
         limit: u64,
         key: KeyHash,
         window: Window,
     ) -> u64 {
-        let held = self.held.load();
-        of_start(&held, window.start)
-            .filter(|membership| counts(membership.holder()))
+        let memberships = self.memberships.load();
+        starting_at(&memberships, window.start)
+            .filter(|membership| is_included(membership.holder()))
             .fold(0, |sum, membership| {
                 sum.saturating_add(membership.share(limit, key, window))
             })
@@ -183,30 +183,30 @@ impl ShareTable {
     /// Whether a share of `holder` is held.
     #[must_use]
     pub fn holds(&self, holder: &ReplicaId) -> bool {
-        let held = self.held.load();
-        held.iter().any(|membership| membership.holder() == holder)
+        let memberships = self.memberships.load();
+        memberships.iter().any(|membership| membership.holder() == holder)
     }
 
     /// Whether the owner goes on alone with windows that start at `start`, which others may have spent from before.
     #[must_use]
     pub fn resumes(&self, start: UnixMillis) -> bool {
-        let held = self.held.load();
-        of_start(&held, start).any(|membership| membership.resumes && *membership.holder() == self.owner)
+        let memberships = self.memberships.load();
+        starting_at(&memberships, start).any(|membership| membership.is_resumed && *membership.holder() == self.owner)
     }
 
     /// What `member` may hold of a row at the start of its window as this replica sees it; `None` while it
     /// holds no membership of that start to judge by.
     #[must_use]
     pub fn estimate(&self, member: &ReplicaId, limit: u64, key: KeyHash, window: Window) -> Option<u64> {
-        let held = self.held.load();
-        let membership = of_start(&held, window.start).next()?;
+        let memberships = self.memberships.load();
+        let membership = starting_at(&memberships, window.start).next()?;
         Some(membership.estimate(member, limit, key, window))
     }
 }
 
-fn of_start(held: &[Arc<Membership>], start: UnixMillis) -> impl Iterator<Item = &Arc<Membership>> {
-    let first = held.partition_point(|membership| membership.start > start);
-    let rest = held.get(first..).unwrap_or_default();
+fn starting_at(memberships: &[Arc<Membership>], start: UnixMillis) -> impl Iterator<Item = &Arc<Membership>> {
+    let first = memberships.partition_point(|membership| membership.start > start);
+    let rest = memberships.get(first..).unwrap_or_default();
     rest.iter()
         .take_while(move |membership| membership.start == start)
 }
@@ -219,12 +219,12 @@ impl Shares for ShareTable {
     }
 
     fn is_decided(&self, start: UnixMillis) -> bool {
-        of_start(&self.held.load(), start).next().is_some()
+        starting_at(&self.memberships.load(), start).next().is_some()
     }
 }
 
 /// How near `candidate` is to `leaver`, for the choice of heirs. The same on every node.
-pub(super) fn affinity(leaver: &ReplicaId, candidate: &ReplicaId) -> u64 {
+pub(super) fn rendezvous_hash(leaver: &ReplicaId, candidate: &ReplicaId) -> u64 {
     mix(replica_hash(leaver) ^ mix(replica_hash(candidate)))
 }
 
@@ -370,9 +370,9 @@ mod tests {
     #[test]
     fn ranks_are_the_same_in_every_build() {
         // Nodes of different versions split the remainder alike only while this stands.
-        let held: Vec<u64> = (0..4)
+        let memberships: Vec<u64> = (0..4)
             .map(|n| view(n, &[0, 1, 2, 3]).share(6, KeyHash(7), WINDOW))
             .collect();
-        assert_eq!(held, [2, 1, 2, 1]);
+        assert_eq!(memberships, [2, 1, 2, 1]);
     }
 }

@@ -8,7 +8,7 @@ use weir_rules::{KeyHash, Period, UnixMillis, Window};
 use crate::decide::WindowState;
 
 const SETS: usize = 512;
-const WAYS: usize = 4;
+const SET_SIZE: usize = 4;
 
 /// The keys that were denied most, in a table of a fixed size. No count is too high; one is too low where its key had to make
 /// room, or two threads denied it at the same instant.
@@ -38,30 +38,30 @@ impl Default for DeniedKeys {
 
 impl DeniedKeys {
     /// Counts that the window `by` denied `key`, and returns whether that is the first time that is known. Never waits.
-    pub fn count(&self, key: KeyHash, by: &WindowState, now: UnixMillis) -> bool {
+    pub fn count(&self, key: KeyHash, denier: &WindowState, now: UnixMillis) -> bool {
         let Ok(mut set) = self.0[key.0 as usize % SETS].try_lock() else {
             return false;
         };
         set.retain(|known| known.window.end > now);
-        let mut window = by.window;
-        if !by.is_window() {
+        let mut window = denier.window;
+        if !denier.is_window() {
             // Other limits have no windows to count in.
             window.end = Period::Minute.window_at(now).end;
         }
         let is_same =
-            |known: &&mut DeniedKey| (known.key, known.rule, known.window) == (key, by.rule, window);
+            |known: &&mut DeniedKey| (known.key, known.rule, known.window) == (key, denier.rule, window);
         if let Some(known) = set.iter_mut().find(is_same) {
             known.count += 1;
             return false;
         }
         let first = DeniedKey {
             key,
-            rule: by.rule,
-            period: by.period,
+            rule: denier.rule,
+            period: denier.period,
             window,
             count: 1,
         };
-        if set.len() < WAYS {
+        if set.len() < SET_SIZE {
             set.push(first);
         } else if let Some(rarest) = set.iter_mut().min_by_key(|known| known.count) {
             *rarest = first;
@@ -87,7 +87,7 @@ mod tests {
 
     fn deny(denied: &DeniedKeys, key: u128, rule: usize, now: u64) -> bool {
         let (period, now): (Period, _) = ("minute".parse().unwrap(), UnixMillis(now));
-        let by = WindowState {
+        let denier = WindowState {
             rule,
             period,
             window: period.window_at(now),
@@ -95,7 +95,7 @@ mod tests {
             remaining: 0,
             reset_seconds: 1,
         };
-        denied.count(KeyHash(key), &by, now)
+        denied.count(KeyHash(key), &denier, now)
     }
 
     fn counts(denied: &DeniedKeys, now: u64) -> Vec<(u128, usize, u64)> {
@@ -126,7 +126,7 @@ mod tests {
             }
         }
         let counts = counts(&denied, 0);
-        assert_eq!(counts.len(), SETS * WAYS);
+        assert_eq!(counts.len(), SETS * SET_SIZE);
         let (key, _, count) = counts.into_iter().max_by_key(|(.., count)| *count).unwrap();
         assert!(key == 0 && (499..=500).contains(&count), "{key}: {count}");
     }

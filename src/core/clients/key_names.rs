@@ -10,13 +10,13 @@ use weir_rules::{Identity, KeyHash};
 /// The readable names of the keys this node met most recently; the oldest go first.
 #[derive(Debug)]
 pub struct KeyNames {
-    table: Mutex<Table>,
+    table: Mutex<NameTable>,
     keys_max: usize,
     bytes_max: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct NameTable {
     names: HashMap<KeyHash, Box<str>>,
     oldest_first: VecDeque<KeyHash>,
 }
@@ -39,7 +39,7 @@ impl KeyNames {
     pub fn set_bytes_max(&self, bytes: usize) {
         if self.bytes_max.swap(bytes, Relaxed) > bytes {
             // Longer ones may be there.
-            *self.table.lock().unwrap_or_else(PoisonError::into_inner) = Table::default();
+            *self.table.lock().unwrap_or_else(PoisonError::into_inner) = NameTable::default();
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_rules::{Companion, Period, Rule, RuleId, UnixMillis};
+use weir_rules::{CompanionKind, Period, Rule, RuleId, UnixMillis};
 
 use super::rule_settings::{family_id, tier_id};
 use crate::decide::rules::window::WindowEntry;
@@ -23,9 +23,9 @@ pub(super) struct MeteredPeriod {
     /// The limits of the window of this period, if there is one.
     pub(super) schedule: Option<Schedule>,
     /// It counts in the rows of the tier's rule.
-    pub(super) is_borrowed: bool,
+    pub(super) shares_rows: bool,
     /// The end of the last window whose records it has written.
-    pub(super) described_until: AtomicU64,
+    pub(super) recorded_until: AtomicU64,
 }
 
 impl Meter {
@@ -35,11 +35,11 @@ impl Meter {
             let window = windows.iter().find(|it| it.period == period);
             let id = window.map_or_else(|| rule.id(period), |it| it.id);
             MeteredPeriod {
-                id: id.companion(Companion::Metered),
+                id: id.companion(CompanionKind::Metered),
                 period,
                 schedule: window.map(|it| it.schedule.clone()),
-                is_borrowed: id != rule.id(period),
-                described_until: AtomicU64::new(0),
+                shares_rows: id != rule.id(period),
+                recorded_until: AtomicU64::new(0),
             }
         };
         Self {
@@ -51,9 +51,9 @@ impl Meter {
     }
 
     /// Returns the time until which a report can show a request at `now`.
-    pub(super) fn shown_until(&self, now: UnixMillis) -> UnixMillis {
+    pub(super) fn reported_until(&self, now: UnixMillis) -> UnixMillis {
         let until = |it: &MeteredPeriod| {
-            let known = UnixMillis(it.described_until.load(Relaxed));
+            let known = UnixMillis(it.recorded_until.load(Relaxed));
             let end = if known > now {
                 known
             } else {

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use weir_rules::{Hits, Identity, KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, LimitList, Override, OverrideKind, Profile, RETENTION, TierHistory};
+use super::record::{ClientId, LimitList, Override, OverrideKind, ClientProfile, RETENTION, TierHistory};
 use super::rule_settings::{ClientRules, family_id};
 use super::store::{ClientStore, LIMITED_NAMES_MAX, OVERRIDES_MAX};
-use super::table::{LOCAL, ReadOptions};
-use super::{RuleTraits, TraitsByRule};
-use crate::decide::rules::compiled::{ClientEntry, RuleTable};
+use super::table::{LOCAL_SOURCE, ReadOptions};
+use super::{RuleProperties, PropertiesByRule};
+use crate::decide::rules::compiled::{ClientSettings, RuleTable};
 use crate::decide::{Charge, Decision, Limiter, WindowState};
 
 /// The name of a client that is limited for less than this is not replicated. Peers can ask for it meanwhile.
-const LASTING: Duration = Duration::from_secs(60);
+const SHARE_NAME_AFTER: Duration = Duration::from_secs(60);
 /// Profiles expire at multiples of this, so that short windows do not renew them all the time.
 const EXPIRY_STEP_MILLIS: u64 = 600_000;
 /// A rule consults its overrides this much longer than they matter. This outlasts the longest grace period before the audit of a window,
@@ -51,57 +51,57 @@ impl<'l> Clients<'l> {
     // Rules.
 
     /// Like [`Limiter::set_rules`], and replaces the traits of all rules in the same step.
-    pub fn set_rules(self, rules: Vec<Rule>, traits: TraitsByRule, from: UnixMillis) {
-        let is_tracked = |traits: &RuleTraits| traits.reports || traits.tracks_tier;
+    pub fn set_rules(self, rules: Vec<Rule>, traits: PropertiesByRule, from: UnixMillis) {
+        let is_tracked = |traits: &RuleProperties| traits.reports_usage || traits.tracks_tier;
         self.store()
             .has_tracked_rules
             .store(traits.values().any(is_tracked), Relaxed);
         let client_rules = ClientRules::new(&rules, traits);
-        self.limiter.change(|amended, table| {
-            let (rules, starts) = amended.configure(rules, from);
+        self.limiter.update_table(|source, table| {
+            let (rules, starts) = source.configure(rules, from);
             table.with_rules(rules, &starts, self.client_rules(client_rules))
         });
-        self.activate();
+        self.sync_rule_table();
     }
 
     /// Makes decisions consult the overrides of exactly the rules that use any. Call it after merging records.
-    pub fn activate(self) {
+    pub fn sync_rule_table(self) {
         let is_outdated = || {
             let (store, table) = (self.store(), self.limiter.table());
-            store.limits.families.in_use() != table.client_rules.with_limits
-                || store.bans.families.in_use() != table.client_rules.with_bans
+            store.limits.families.in_use() != table.client_rules.families_with_limits
+                || store.bans.families.in_use() != table.client_rules.families_with_bans
         };
         // A record that arrives while its rule is released finds the previous table current.
         while is_outdated() {
-            self.limiter.change(|_, table| {
+            self.limiter.update_table(|_, table| {
                 table.with_client_rules(self.client_rules(ClientRules::clone(&table.client_rules)))
             });
         }
     }
 
     /// Sweeps one shard of each table, and returns the rules whose overrides have all ended to the fast path.
-    pub(crate) fn sweep(self, turn: usize, now: UnixMillis) {
+    pub(crate) fn sweep(self, round: usize, now: UnixMillis) {
         let store = self.store();
-        store.streams().iter().for_each(|stream| stream.sweep(turn, now));
+        store.streams().iter().for_each(|stream| stream.sweep(round, now));
         let is_over = |time: UnixMillis| time.plus(RELEASE_DELAY) <= now;
         store.bans.families.release(|_, last_used| is_over(last_used));
         let limits = &store.limits.families;
         limits.release(|family, last_used| is_over(self.windows_end(family, last_used)));
-        self.activate();
+        self.sync_rule_table();
     }
 
     /// Returns when the counters of `family` that were current at `time` are removed. Until then, their limits can vary.
     fn windows_end(self, family: RuleId, time: UnixMillis) -> UnixMillis {
         let (table, counters) = (self.limiter.table(), self.limiter.counters());
-        let is_member = |place: &usize| table.client_entry(*place).is_some_and(|it| it.family == family);
-        let end_of = |place: usize| {
-            let windows = table.windows(place).iter();
+        let is_member = |index: &usize| table.client_settings(*index).is_some_and(|it| it.family == family);
+        let end_of = |index: usize| {
+            let windows = table.windows(index).iter();
             let ends = windows.map(|it| counters.until(it.id, it.period.window_at(time)));
             ends.fold(time, UnixMillis::max)
         };
-        let places = table.rules.iter().map(|(place, _)| place);
+        let indices = table.rules.iter().map(|(index, _)| index);
         // A node that has just started can get the rule later.
-        let end = places.filter(is_member).map(end_of).max();
+        let end = indices.filter(is_member).map(end_of).max();
         end.unwrap_or(time.plus(RETENTION))
     }
 
@@ -109,15 +109,15 @@ impl<'l> Clients<'l> {
         let with_limits = self.store().limits.families.in_use();
         let with_bans = self.store().bans.families.in_use();
         Arc::new(ClientRules {
-            with_limits,
-            with_bans,
+            families_with_limits: with_limits,
+            families_with_bans: with_bans,
             ..rules
         })
     }
 
     /// Returns the traits of `rule`.
     #[must_use]
-    pub fn traits(self, rule: &Rule) -> RuleTraits {
+    pub fn traits(self, rule: &Rule) -> RuleProperties {
         self.limiter.table().client_rules.traits_of(rule)
     }
 
@@ -129,20 +129,20 @@ impl<'l> Clients<'l> {
 
     /// Returns the ID of the counters of the rule at `place` over `period`. A tier can share that of its rule.
     #[must_use]
-    pub fn counter_id(self, place: usize, period: Period) -> Option<RuleId> {
+    pub fn counter_id(self, index: usize, period: Period) -> Option<RuleId> {
         let table = self.limiter.table();
-        let entry = table.windows(place).iter().find(|entry| entry.period == period);
+        let entry = table.windows(index).iter().find(|entry| entry.period == period);
         entry.map(|entry| entry.id)
     }
 
     /// Returns the limit of `key` under the rule at `place`, in the window of `period` that contains `time`.
     #[must_use]
-    pub fn limit_at(self, place: usize, period: Period, key: KeyHash, time: UnixMillis) -> Option<u64> {
+    pub fn limit_at(self, index: usize, period: Period, key: KeyHash, time: UnixMillis) -> Option<u64> {
         let table = self.limiter.table();
-        let entry = table.windows(place).iter().find(|entry| entry.period == period)?;
+        let entry = table.windows(index).iter().find(|entry| entry.period == period)?;
         let policy = entry.schedule.at(period.window_at(time).start);
         // An ended limit still applies to its past windows.
-        let own = Some(table.client_entry(place)?.family)
+        let own = Some(table.client_settings(index)?.family)
             .filter(|_| self.store().limits.len() > 0 && policy.mode != SyncMode::Bounded)
             .and_then(|family| {
                 let client = ClientId::new(family, key);
@@ -159,10 +159,10 @@ impl<'l> Clients<'l> {
 
     /// Returns the hits of `key` in the window of `state`, which can exceed a lowered limit. Zero for other kinds of limits.
     #[must_use]
-    pub fn used(self, place: usize, key: KeyHash, state: &WindowState) -> u64 {
+    pub fn used_hits(self, index: usize, key: KeyHash, state: &WindowState) -> u64 {
         let (counters, window) = (self.limiter.counters(), state.window);
         let row = self
-            .counter_id(place, state.period)
+            .counter_id(index, state.period)
             .filter(|_| state.is_window())
             .and_then(|rule| {
                 let key = counters.present_key(rule, window, key);
@@ -173,15 +173,15 @@ impl<'l> Clients<'l> {
 
     /// Returns whether `key` has any usage or an automatic ban under the rule at `place`.
     #[must_use]
-    pub fn is_counted(self, place: usize, key: KeyHash, now: UnixMillis) -> bool {
+    pub fn has_usage(self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let charge = Charge {
-            rule: place,
+            rule: index,
             key,
             hits: Hits::ONE,
         };
         let states = self.limiter.peek(&[charge], now).windows;
         states.iter().any(|state| state.remaining < state.limit)
-            || self.limiter.banned_until(place, key, now).is_some()
+            || self.limiter.banned_until(index, key, now).is_some()
     }
 
     // Overrides.
@@ -212,9 +212,9 @@ impl<'l> Clients<'l> {
     ) -> Result<Override, TooManyOverrides> {
         let table = self.store().overrides(kind);
         if until > now
-            && table.families.active_max() >= OVERRIDES_MAX
+            && table.families.active_upper_bound() >= OVERRIDES_MAX
             && self.get(kind, client, now).is_none()
-            && self.count(kind, now) >= OVERRIDES_MAX
+            && self.count_active(kind, now) >= OVERRIDES_MAX
         {
             return Err(TooManyOverrides);
         }
@@ -233,7 +233,7 @@ impl<'l> Clients<'l> {
     }
 
     /// Returns the number of active overrides. Those of removed rules do not count.
-    fn count(self, kind: OverrideKind, now: UnixMillis) -> usize {
+    fn count_active(self, kind: OverrideKind, now: UnixMillis) -> usize {
         let (configured, mut count) = (self.store().overrides(kind).families.configured(), 0);
         self.for_each(kind, now, |it| {
             count += usize::from(configured.contains(&it.client.family()));
@@ -243,8 +243,8 @@ impl<'l> Clients<'l> {
 
     /// Merges and activates `record`. Returns false if there is no room.
     pub(super) fn merge(self, kind: OverrideKind, record: Override, now: UnixMillis) -> bool {
-        let is_stored = self.store().overrides(kind).merge(record, LOCAL, now);
-        self.activate();
+        let is_stored = self.store().overrides(kind).merge(record, LOCAL_SOURCE, now);
+        self.sync_rule_table();
         is_stored
     }
 
@@ -281,7 +281,7 @@ impl<'l> Clients<'l> {
     #[must_use]
     pub fn has_overrides(self, now: UnixMillis) -> bool {
         let kinds = [OverrideKind::Limits, OverrideKind::Ban];
-        kinds.into_iter().any(|kind| self.count(kind, now) > 0)
+        kinds.into_iter().any(|kind| self.count_active(kind, now) > 0)
     }
 
     // Names and tiers.
@@ -289,7 +289,7 @@ impl<'l> Clients<'l> {
     /// Returns whether any rule needs [`Clients::track`] for each request.
     #[inline]
     #[must_use]
-    pub fn are_tracked(self) -> bool {
+    pub fn needs_tracking(self) -> bool {
         self.store().has_tracked_rules.load(Relaxed)
     }
 
@@ -302,19 +302,19 @@ impl<'l> Clients<'l> {
     }
 
     /// Replicates the name and the tier of a client of the rule at `place`, if that rule reports usage or tracks tiers.
-    pub fn track(self, place: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
+    pub fn track(self, index: usize, key: KeyHash, identity: &Identity<'_>, now: UnixMillis) {
         let table = self.limiter.table();
-        let Some(entry) = table.client_entry(place).filter(|entry| entry.is_tracked()) else {
+        let Some(entry) = table.client_settings(index).filter(|entry| entry.is_tracked()) else {
             return;
         };
-        let ends = table.windows(place).iter().map(|it| {
+        let ends = table.windows(index).iter().map(|it| {
             let window = it
-                .window_at(now)
+                .cached_window_at(now)
                 .map_or_else(|| it.period.window_at(now), |(window, _)| window);
             window.end
         });
-        let ends = ends.chain(table.meter(place).map(|meter| meter.shown_until(now)));
-        let expires = ends.fold(now.plus(LASTING), UnixMillis::max);
+        let ends = ends.chain(table.meter(index).map(|meter| meter.reported_until(now)));
+        let expires = ends.fold(now.plus(SHARE_NAME_AFTER), UnixMillis::max);
         let bytes_max = self.limiter.names().bytes_max();
         let name = (!entry.counts_credentials && bytes_max > 0).then_some(|| identity.printable(bytes_max));
         self.write_profile(entry, key, name, expires, now);
@@ -322,17 +322,17 @@ impl<'l> Clients<'l> {
 
     /// Replicates the name of the client that `decision` on `charges` has denied, if it stays limited for a while.
     #[cold]
-    pub fn share_if_limited(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
+    pub fn share_denied_name(self, decision: &Decision, charges: &[Charge], now: UnixMillis) {
         let denied = decision
             .denier()
             .and_then(|state| charges.iter().find(|it| it.rule == state.rule));
         let Some(&charge) = denied.filter(|_| self.store().profiles.len() < LIMITED_NAMES_MAX) else {
             return;
         };
-        let (place, key) = (charge.rule, charge.key);
+        let (index, key) = (charge.rule, charge.key);
         let table = self.limiter.table();
-        let is_long = |period: Period| period.nominal() > LASTING;
-        if table.gate(place).is_none() && !table.windows(place).iter().any(|it| is_long(it.period)) {
+        let is_long = |period: Period| period.nominal() > SHARE_NAME_AFTER;
+        if table.extra_limits(index).is_none() && !table.windows(index).iter().any(|it| is_long(it.period)) {
             return;
         }
         let wait = self
@@ -340,37 +340,37 @@ impl<'l> Clients<'l> {
             .peek(&[charge], now)
             .denier()
             .map(|state| state.reset_seconds);
-        if let Some(wait) = wait.map(Duration::from_secs).filter(|wait| *wait >= LASTING) {
-            self.share_name(&table, place, key, now.plus(wait), now);
+        if let Some(wait) = wait.map(Duration::from_secs).filter(|wait| *wait >= SHARE_NAME_AFTER) {
+            self.share_name(&table, index, key, now.plus(wait), now);
         }
     }
 
     /// Replicates the names of the clients that have used half of a long window. For a node that is about to leave.
     pub fn hand_off_names(self, now: UnixMillis) {
-        let (table, mut places) = (self.limiter.table(), HashMap::new());
-        for (place, _) in table.rules.iter() {
+        let (table, mut indices) = (self.limiter.table(), HashMap::new());
+        for (index, _) in table.rules.iter() {
             let long = table
-                .windows(place)
+                .windows(index)
                 .iter()
-                .filter(|it| it.period.nominal() > LASTING);
-            places.extend(long.map(|it| (it.id, place)));
+                .filter(|it| it.period.nominal() > SHARE_NAME_AFTER);
+            indices.extend(long.map(|it| (it.id, index)));
         }
-        if places.is_empty() {
+        if indices.is_empty() {
             return;
         }
         self.limiter.counters().for_each_live(|_, row| {
             if row.limit.is_some_and(|limit| row.total() >= limit.div_ceil(2))
-                && row.key.window.end > now.plus(LASTING)
+                && row.key.window.end > now.plus(SHARE_NAME_AFTER)
                 && self.store().profiles.len() < LIMITED_NAMES_MAX
-                && let Some(place) = places.get(&row.key.rule)
+                && let Some(index) = indices.get(&row.key.rule)
             {
-                self.share_name(&table, *place, row.key.key, row.key.window.end, now);
+                self.share_name(&table, *index, row.key.key, row.key.window.end, now);
             }
         });
     }
 
-    fn share_name(self, table: &RuleTable, place: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
-        let entry = table.client_entry(place);
+    fn share_name(self, table: &RuleTable, index: usize, key: KeyHash, expires: UnixMillis, now: UnixMillis) {
+        let entry = table.client_settings(index);
         if let Some(entry) = entry.filter(|entry| !entry.counts_credentials && !entry.is_tracked())
             && let Some(name) = self.limiter.names().name(key)
         {
@@ -380,7 +380,7 @@ impl<'l> Clients<'l> {
 
     fn write_profile(
         self,
-        entry: &ClientEntry,
+        entry: &ClientSettings,
         key: KeyHash,
         name: Option<impl FnOnce() -> String>,
         expires: UnixMillis,
@@ -392,23 +392,23 @@ impl<'l> Clients<'l> {
             tier.current == entry.tier.0 && expires_millis >= expires.0 && (has_name || name.is_none())
         });
         if !is_current {
-            let profile = Profile {
+            let profile = ClientProfile {
                 client,
                 name: name.map(|name| name()).unwrap_or_default(),
-                tier: TierHistory::after(known.map(|(tier, ..)| tier), entry.tier, now),
+                tier: TierHistory::after_request(known.map(|(tier, ..)| tier), entry.tier, now),
                 expires_millis: expires.0.next_multiple_of(EXPIRY_STEP_MILLIS),
             };
-            profiles.merge(profile, LOCAL, now);
+            profiles.merge(profile, LOCAL_SOURCE, now);
         }
     }
 
     /// Returns the [`tier_id`](super::tier_id) of the last request of `key` before `time`, if the rule at `place` tracks that.
     #[must_use]
-    pub fn tier_at(self, place: usize, key: KeyHash, time: UnixMillis) -> Option<RuleId> {
+    pub fn tier_at(self, index: usize, key: KeyHash, time: UnixMillis) -> Option<RuleId> {
         let table = self.limiter.table();
-        let entry = table.client_entry(place).filter(|entry| entry.is_tracked())?;
+        let entry = table.client_settings(index).filter(|entry| entry.is_tracked())?;
         let client = ClientId::new(entry.family, key);
-        self.store().profiles.get(client, |profile| profile.tier.at(time))
+        self.store().profiles.get(client, |profile| profile.tier.tier_at(time))
     }
 
     /// Returns the replicated name of `key`, which is never a credential.
@@ -428,9 +428,9 @@ impl<'l> Clients<'l> {
         self.limiter.names().name(key).or_else(|| self.shared_name(key))
     }
 
-    /// Returns up to `count` keys whose replicated names `matches` accepts. Scans all names.
+    /// Returns up to `count_active` keys whose replicated names `matches` accepts. Scans all names.
     #[must_use]
-    pub fn find_shared(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
+    pub fn find_shared_keys(self, matches: impl Fn(&str) -> bool, count: usize) -> Vec<KeyHash> {
         let mut keys = Vec::new();
         let mut visit = |client: ClientId, name: &str| {
             if keys.len() < count && matches(name) {
@@ -497,8 +497,8 @@ impl<'l> Clients<'l> {
     pub fn restore(self, stream: u8, bytes: &[u8], now: UnixMillis) -> bool {
         let streams = self.store().streams();
         let stream = streams.get(usize::from(stream));
-        let is_valid = stream.is_some_and(|stream| stream.merge_encoded(bytes, LOCAL, now));
-        self.activate();
+        let is_valid = stream.is_some_and(|stream| stream.merge_encoded(bytes, LOCAL_SOURCE, now));
+        self.sync_rule_table();
         is_valid
     }
 

@@ -7,23 +7,23 @@ use weir_rules::{RuleId, UnixMillis};
 
 /// The use of one table by each [`family_id`](super::family_id). Decisions do not read it.
 #[derive(Default)]
-pub(super) struct Families(Mutex<State>);
+pub(super) struct OverriddenRules(Mutex<FamilySets>);
 
 #[derive(Default)]
-struct State {
+struct FamilySets {
     configured: BTreeSet<RuleId>,
-    in_use: BTreeMap<RuleId, Usage>,
+    in_use: BTreeMap<RuleId, FamilyUsage>,
 }
 
 #[derive(Default)]
-struct Usage {
+struct FamilyUsage {
     /// Includes the records that have expired since their last sweep.
-    active: usize,
+    active_records: usize,
     /// The last time at which one of the ended records applied.
     last_used: UnixMillis,
 }
 
-impl Families {
+impl OverriddenRules {
     /// Sets the families of the current rules.
     pub(super) fn configure(&self, families: BTreeSet<RuleId>) {
         self.state().configured = families;
@@ -35,14 +35,14 @@ impl Families {
 
     /// Counts a record that has become active.
     pub(super) fn add_active(&self, family: RuleId) {
-        self.state().in_use.entry(family).or_default().active += 1;
+        self.state().in_use.entry(family).or_default().active_records += 1;
     }
 
-    /// Notes an ended record. It `was_active` if [`Families::add_active`] has counted it.
+    /// Notes an ended record. It `was_active` if [`OverriddenRules::add_active`] has counted it.
     pub(super) fn add_ended(&self, family: RuleId, was_active: bool, last_used: UnixMillis) {
         let mut state = self.state();
         let usage = state.in_use.entry(family).or_default();
-        usage.active -= usize::from(was_active);
+        usage.active_records -= usize::from(was_active);
         usage.last_used = usage.last_used.max(last_used);
     }
 
@@ -56,22 +56,22 @@ impl Families {
     }
 
     /// Returns an upper bound on the active records of the current rules.
-    pub(super) fn active_max(&self) -> usize {
+    pub(super) fn active_upper_bound(&self) -> usize {
         let state = self.state();
         let current = state
             .in_use
             .iter()
             .filter(|(id, _)| state.configured.contains(id));
-        current.map(|(_, usage)| usage.active).sum()
+        current.map(|(_, usage)| usage.active_records).sum()
     }
 
     /// Releases the families without an active record for which `is_due` holds, given their last use.
-    pub(super) fn release(&self, is_due: impl Fn(RuleId, UnixMillis) -> bool) {
+    pub(super) fn release(&self, can_release: impl Fn(RuleId, UnixMillis) -> bool) {
         let in_use = &mut self.state().in_use;
-        in_use.retain(|family, usage| usage.active > 0 || !is_due(*family, usage.last_used));
+        in_use.retain(|family, usage| usage.active_records > 0 || !can_release(*family, usage.last_used));
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FamilySets> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -15,33 +15,33 @@ use crate::decide::Charge;
 
 /// The most memory that decoding a question or an answer may claim.
 const DECODED_BYTES_MAX: usize = 1 << 20;
-/// With [`Question::ENTRIES_MAX`] of each other list, an answer fits one membership message of 65,507 bytes.
+/// With [`SurveyQuery::ENTRIES_MAX`] of each other list, an answer fits one membership message of 65,507 bytes.
 const NAMES_BYTES_MAX: usize = 24 << 10;
 /// The separator between the parts of a combined key in its name.
 const SEPARATOR: &str = " + ";
 
 /// A request to all nodes. Rules are given by [`tier_id`], and keys by their hash.
 #[derive(Clone, Debug, Default, Encode, Decode)]
-pub struct Question {
+pub struct SurveyQuery {
     /// The rules and keys whose names and requests in flight are wanted.
     pub keys: Vec<(u64, u128)>,
     /// The [`search_term`]s of names, or of parts of combined names, whose keys are wanted.
-    pub search: Vec<u128>,
+    pub search_terms: Vec<u128>,
     /// How many of the most denied and of the busiest keys are wanted.
-    pub entries: u16,
+    pub top_count: u16,
     /// An override to apply before answering.
     pub change: Option<(OverrideKind, Override)>,
 }
 
 /// The answer of one node.
 #[derive(Clone, Debug, Default, Encode, Decode)]
-pub struct Answer {
+pub struct PeerReply {
     /// Admitted requests since its start.
     pub admitted: u64,
     /// Denied requests since its start.
     pub denied: u64,
     /// The override of the question found no room, or could not be saved.
-    pub is_change_refused: bool,
+    pub is_change_rejected: bool,
     /// The names of the keys in the question.
     pub names: Vec<(u128, String)>,
     /// The keys that match the search.
@@ -77,7 +77,7 @@ pub struct KeyRequests {
     /// Requests in the queue.
     pub queued: u64,
     /// The tokens that are missing from the bucket.
-    pub tokens: u64,
+    pub tokens_used: u64,
 }
 
 /// Returns the hash that stands for `text` in a search. An operator may search for a credential.
@@ -88,7 +88,7 @@ pub fn search_term(text: &str) -> u128 {
         .as_u128()
 }
 
-impl Question {
+impl SurveyQuery {
     /// The most keys in a question.
     pub const KEYS_MAX: usize = 1_000;
     /// The most entries in each list of an answer, except for names.
@@ -97,7 +97,7 @@ impl Question {
     /// Returns whether `name`, or a part of it, is searched for.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
-        let is_wanted = |text: &str| self.search.contains(&search_term(text));
+        let is_wanted = |text: &str| self.search_terms.contains(&search_term(text));
         let mut parts = name.split(SEPARATOR).flat_map(|part| part.split(", credential "));
         is_wanted(name) || parts.any(|part| part.len() < name.len() && is_wanted(part))
     }
@@ -105,13 +105,13 @@ impl Question {
     /// Encodes it. Without `has_names`, it contains no name and no hash of one.
     #[must_use]
     pub fn encode(&self, has_names: bool) -> Vec<u8> {
-        let mut question = self.clone();
-        question.keys.truncate(Self::KEYS_MAX);
+        let mut query = self.clone();
+        query.keys.truncate(Self::KEYS_MAX);
         if !has_names {
-            question.search.clear();
-            question.change.iter_mut().for_each(|(_, it)| it.remove_name());
+            query.search_terms.clear();
+            query.change.iter_mut().for_each(|(_, it)| it.remove_name());
         }
-        encode(&question)
+        encode(&query)
     }
 
     /// Returns `None` if `bytes` are malformed.
@@ -119,12 +119,12 @@ impl Question {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         decode(bytes).filter(|it: &Self| {
             let change = it.change.as_ref();
-            it.keys.len().max(it.search.len()) <= Self::KEYS_MAX && change.is_none_or(|(_, it)| it.is_valid())
+            it.keys.len().max(it.search_terms.len()) <= Self::KEYS_MAX && change.is_none_or(|(_, it)| it.is_valid())
         })
     }
 }
 
-impl Answer {
+impl PeerReply {
     /// Encodes it. Without `has_names`, it contains no name.
     #[must_use]
     pub fn encode(mut self, has_names: bool) -> Vec<u8> {
@@ -157,35 +157,35 @@ fn decode<T: Decode<()>>(bytes: &[u8]) -> Option<T> {
 impl Clients<'_> {
     /// Answers `question`, except for the totals. Names that may be credentials are left out.
     #[must_use]
-    pub fn answer(self, question: &Question, now: UnixMillis) -> Answer {
-        let mut answer = Answer::default();
-        if let Some((kind, record)) = &question.change {
-            answer.is_change_refused = !self.merge(*kind, record.clone(), now);
+    pub fn answer_query(self, query: &SurveyQuery, now: UnixMillis) -> PeerReply {
+        let mut reply = PeerReply::default();
+        if let Some((kind, record)) = &query.change {
+            reply.is_change_rejected = !self.merge(*kind, record.clone(), now);
         }
-        if !question.search.is_empty() {
-            let keys = self.limiter.names().find(|name| question.matches(name));
-            answer.matches = keys
+        if !query.search_terms.is_empty() {
+            let keys = self.limiter.names().find(|name| query.matches(name));
+            reply.matches = keys
                 .iter()
-                .take(Question::ENTRIES_MAX.into())
+                .take(SurveyQuery::ENTRIES_MAX.into())
                 .map(|key| key.0)
                 .collect();
         }
-        if question.keys.is_empty() && question.entries == 0 {
-            return answer;
+        if query.keys.is_empty() && query.top_count == 0 {
+            return reply;
         }
         let rules = self.limiter.rules();
         let ids: HashMap<usize, u64> = rules
             .iter()
-            .map(|(place, rule)| (place, tier_id(rule).0))
+            .map(|(index, rule)| (index, tier_id(rule).0))
             .collect();
         let public = rules.iter().filter(|(_, rule)| !self.counts_credentials(rule));
-        let public: HashSet<_> = public.filter_map(|(place, _)| ids.get(&place)).collect();
-        let named = question.keys.iter().filter(|(rule, _)| public.contains(rule));
+        let public: HashSet<_> = public.filter_map(|(index, _)| ids.get(&index)).collect();
+        let named = query.keys.iter().filter(|(rule, _)| public.contains(rule));
         let name = |&(_, key): &(u64, u128)| Some((key, self.limiter.names().name(KeyHash(key))?));
-        answer.names = named.filter_map(name).collect();
-        answer.denials = self.most_denied(&ids, question.entries.min(Question::ENTRIES_MAX), now);
-        answer.requests = self.busiest(&ids, question, now);
-        answer
+        reply.names = named.filter_map(name).collect();
+        reply.denials = self.most_denied(&ids, query.top_count.min(SurveyQuery::ENTRIES_MAX), now);
+        reply.requests = self.busiest(&ids, query, now);
+        reply
     }
 
     fn most_denied(self, ids: &HashMap<usize, u64>, count: u16, now: UnixMillis) -> Vec<KeyDenials> {
@@ -202,12 +202,12 @@ impl Clients<'_> {
         entries.take(count.into()).collect()
     }
 
-    fn busiest(self, ids: &HashMap<usize, u64>, question: &Question, now: UnixMillis) -> Vec<KeyRequests> {
-        let wanted: HashSet<_> = question.keys.iter().copied().collect();
+    fn busiest(self, ids: &HashMap<usize, u64>, query: &SurveyQuery, now: UnixMillis) -> Vec<KeyRequests> {
+        let wanted: HashSet<_> = query.keys.iter().copied().collect();
         let loads = self.limiter.key_loads().into_iter().filter_map(|load| {
             let rule = *ids.get(&load.rule)?;
             let is_wanted = wanted.contains(&(rule, load.key.0));
-            if !is_wanted && question.entries == 0 {
+            if !is_wanted && query.top_count == 0 {
                 return None;
             }
             let charge = Charge {
@@ -222,14 +222,14 @@ impl Clients<'_> {
                 key: load.key.0,
                 slots: load.slots,
                 queued: load.queued,
-                tokens: bucket.map_or(0, |state| state.limit.saturating_sub(state.remaining)),
+                tokens_used: bucket.map_or(0, |state| state.limit.saturating_sub(state.remaining)),
             };
-            let used = requests.slots + requests.queued + requests.tokens;
+            let used = requests.slots + requests.queued + requests.tokens_used;
             (used > 0).then_some((Reverse((is_wanted, used)), requests))
         });
         let mut loads: Vec<_> = loads.collect();
         loads.sort_unstable_by_key(|(rank, _)| *rank);
-        let count = (wanted.len() + usize::from(question.entries)).min(Question::ENTRIES_MAX.into());
+        let count = (wanted.len() + usize::from(query.top_count)).min(SurveyQuery::ENTRIES_MAX.into());
         loads
             .into_iter()
             .take(count)

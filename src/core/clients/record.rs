@@ -106,7 +106,7 @@ impl Record for Override {
             (
                 it.written_millis,
                 it.until_millis,
-                it.limits.texts(),
+                it.limits.to_strings(),
                 it.name.clone(),
             )
         };
@@ -145,14 +145,14 @@ pub struct LimitList(pub Vec<WindowLimit>);
 impl LimitList {
     /// Returns each limit as it is written in the configuration.
     #[must_use]
-    pub fn texts(&self) -> Vec<String> {
+    pub fn to_strings(&self) -> Vec<String> {
         self.0.iter().map(ToString::to_string).collect()
     }
 }
 
 impl Encode for LimitList {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        self.texts().encode(encoder)
+        self.to_strings().encode(encoder)
     }
 }
 
@@ -171,7 +171,7 @@ bincode::impl_borrow_decode!(LimitList);
 
 /// The name of a client, and the tier of its last request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Profile {
+pub(super) struct ClientProfile {
     /// Or a key that `meter` derives for its labels and terms.
     pub(super) client: ClientId,
     /// Empty if the name is unknown or a credential.
@@ -190,7 +190,7 @@ pub(super) struct TierHistory {
 
 impl TierHistory {
     /// Returns the history after a request under `tier` at `now`.
-    pub(super) fn after(known: Option<Self>, tier: RuleId, now: UnixMillis) -> Self {
+    pub(super) fn after_request(known: Option<Self>, tier: RuleId, now: UnixMillis) -> Self {
         match known {
             Some(known) if known.current == tier.0 => known,
             known => Self {
@@ -201,7 +201,7 @@ impl TierHistory {
         }
     }
 
-    pub(super) fn at(self, time: UnixMillis) -> RuleId {
+    pub(super) fn tier_at(self, time: UnixMillis) -> RuleId {
         RuleId(if self.since_millis > time.0 {
             self.previous
         } else {
@@ -210,7 +210,7 @@ impl TierHistory {
     }
 }
 
-impl Record for Profile {
+impl Record for ClientProfile {
     const IS_OVERRIDE: bool = false;
 
     fn client(&self) -> ClientId {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, TraitsByRule, family_name};
+use weir_rules::{CountBy, Period, Rule, RuleId, RuleIds, RuleProperties, PropertiesByRule, family_name};
 
 /// Parts of header and parameter names that suggest a credential.
 const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secret", "session", "token"];
@@ -10,17 +10,17 @@ const CREDENTIAL_WORDS: [&str; 7] = ["auth", "cookie", "key", "password", "secre
 /// The inputs of a rule table that concern single clients.
 #[derive(Clone, Default)]
 pub(crate) struct ClientRules {
-    pub(crate) traits: TraitsByRule,
+    pub(crate) traits: PropertiesByRule,
     /// The sorted periods that the configuration reports, by the name of the rule. Its tiers have the same.
     pub(super) reported_periods: HashMap<String, Vec<Period>>,
     /// The [`family_id`]s with a runtime limit that is active, or was in a window that is still needed.
-    pub(crate) with_limits: BTreeSet<RuleId>,
+    pub(crate) families_with_limits: BTreeSet<RuleId>,
     /// Those with an active or recent operator ban.
-    pub(crate) with_bans: BTreeSet<RuleId>,
+    pub(crate) families_with_bans: BTreeSet<RuleId>,
 }
 
 impl ClientRules {
-    pub(super) fn new(configured: &[Rule], traits: TraitsByRule) -> Self {
+    pub(super) fn new(configured: &[Rule], traits: PropertiesByRule) -> Self {
         let mut new = Self {
             traits,
             ..Self::default()
@@ -38,13 +38,13 @@ impl ClientRules {
     pub(crate) fn periods_of(&self, rule: &Rule) -> Vec<Period> {
         let traits = self.traits_of(rule);
         let own = rule.counted_windows().map(|it| it.period);
-        let own = own.filter(|_| traits.reports && traits.report_period.is_none());
+        let own = own.filter(|_| traits.reports_usage && traits.report_period.is_none());
         let shared = self.reported_periods.get(family_name(rule)).into_iter().flatten();
         let all: BTreeSet<_> = own.chain(traits.report_period).chain(shared.copied()).collect();
         all.into_iter().collect()
     }
 
-    pub(crate) fn traits_of(&self, rule: &Rule) -> RuleTraits {
+    pub(crate) fn traits_of(&self, rule: &Rule) -> RuleProperties {
         self.traits.get(&rule.name).copied().unwrap_or_default()
     }
 }
@@ -52,13 +52,13 @@ impl ClientRules {
 /// Returns the ID that a rule and all its tiers have in common.
 #[must_use]
 pub fn family_id(rule: &Rule) -> RuleId {
-    RuleIds::of_family(rule).of("clients")
+    RuleIds::for_family(rule).id("clients")
 }
 
 /// Returns the ID by which nodes refer to one rule or tier.
 #[must_use]
 pub fn tier_id(rule: &Rule) -> RuleId {
-    RuleIds::of_rule(rule).of("tier")
+    RuleIds::for_rule(rule).id("tier")
 }
 
 /// Returns whether the values of `count_by` are likely to be credentials, judging by its name.

@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicBool;
 
 use weir_rules::{LimitKind, Period, RuleId, UnixMillis, WindowLimit};
 
-use super::record::{ClientId, Override, OverrideKind, Profile};
-use super::table::{Stream, Table};
+use super::record::{ClientId, Override, OverrideKind, ClientProfile};
+use super::table::{RecordStream, RecordTable};
 
 /// The most runtime limits, and the most operator bans, that are active at once.
 pub const OVERRIDES_MAX: usize = 50_000;
@@ -15,9 +15,9 @@ pub(super) const LIMITED_NAMES_MAX: usize = 65_536;
 
 /// All records of a node.
 pub(crate) struct ClientStore {
-    pub(super) limits: Table<Override>,
-    pub(super) bans: Table<Override>,
-    pub(super) profiles: Table<Profile>,
+    pub(super) limits: RecordTable<Override>,
+    pub(super) bans: RecordTable<Override>,
+    pub(super) profiles: RecordTable<ClientProfile>,
     /// Some rule records every client.
     pub(super) has_tracked_rules: AtomicBool,
 }
@@ -32,15 +32,15 @@ impl ClientStore {
     pub(crate) fn new(rows: u32) -> Self {
         // Twice the local bound leaves room for removal records, and for writes on both sides of a partition.
         Self {
-            limits: Table::new(32, 2 * OVERRIDES_MAX),
-            bans: Table::new(32, 2 * OVERRIDES_MAX),
-            profiles: Table::new(256, rows as usize + LIMITED_NAMES_MAX),
+            limits: RecordTable::new(32, 2 * OVERRIDES_MAX),
+            bans: RecordTable::new(32, 2 * OVERRIDES_MAX),
+            profiles: RecordTable::new(256, rows as usize + LIMITED_NAMES_MAX),
             has_tracked_rules: AtomicBool::new(false),
         }
     }
 
     /// Returns the tables in their order on the wire.
-    pub(crate) fn streams(&self) -> [&dyn Stream; Self::STREAMS] {
+    pub(crate) fn streams(&self) -> [&dyn RecordStream; Self::STREAMS] {
         [&self.limits, &self.bans, &self.profiles]
     }
 
@@ -50,7 +50,7 @@ impl ClientStore {
         self.bans.families.configure(families);
     }
 
-    pub(super) fn overrides(&self, kind: OverrideKind) -> &Table<Override> {
+    pub(super) fn overrides(&self, kind: OverrideKind) -> &RecordTable<Override> {
         match kind {
             OverrideKind::Limits => &self.limits,
             OverrideKind::Ban => &self.bans,
@@ -62,9 +62,9 @@ impl ClientStore {
         &self,
         client: ClientId,
         now: UnixMillis,
-        look: impl Fn(&WindowLimit) -> Option<T>,
+        select: impl Fn(&WindowLimit) -> Option<T>,
     ) -> Option<T> {
-        let find = |it: &Override| it.limits.0.iter().filter(|_| it.is_active(now)).find_map(look);
+        let find = |it: &Override| it.limits.0.iter().filter(|_| it.is_active(now)).find_map(select);
         self.limits.get(client, find).flatten()
     }
 

@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockW
 use bincode::{Decode, Encode};
 use weir_rules::{KeyHash, RuleId, UnixMillis};
 
-use super::overridden_rules::Families;
+use super::overridden_rules::OverriddenRules;
 use super::record::ClientId;
 
 /// The most log entries that one batch covers.
@@ -17,11 +17,11 @@ const BATCH_ENTRIES_MAX: usize = 64;
 /// The most memory that decoding one record may claim.
 const RECORD_BYTES_MAX: usize = 16 << 10;
 /// The source of a change that this node made.
-pub(super) const LOCAL: u64 = 0;
+pub(super) const LOCAL_SOURCE: u64 = 0;
 
 /// A value of a state-based CRDT.
 pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
-    /// Decisions consult it, so the table maintains its [`Families`].
+    /// Decisions consult it, so the table maintains its [`OverriddenRules`].
     const IS_OVERRIDE: bool;
 
     fn client(&self) -> ClientId;
@@ -38,19 +38,19 @@ pub(super) trait Record: Clone + Encode + Decode<()> + Send + Sync {
 }
 
 /// A table as replication and snapshots see it.
-pub(crate) trait Stream {
+pub(crate) trait RecordStream {
     /// Returns the version of the newest change.
     fn head(&self) -> u64;
     /// Encodes the records whose versions follow `versions.start`, up to and including `versions.end`. Returns them with the
     /// last version that they cover.
     fn read(&self, versions: Range<u64>, options: ReadOptions) -> (Vec<u8>, u64);
-    /// Merges the output of [`Stream::read`] from the peer `source`. Returns false if it is malformed.
+    /// Merges the output of [`RecordStream::read`] from the peer `source`. Returns false if it is malformed.
     fn merge_encoded(&self, bytes: &[u8], source: u64, now: UnixMillis) -> bool;
     /// Removes the expired records of one shard, and notes those that have ended. Each `turn` selects another.
-    fn sweep(&self, turn: usize, now: UnixMillis);
+    fn sweep(&self, round: usize, now: UnixMillis);
 }
 
-/// The arguments of [`Stream::read`].
+/// The arguments of [`RecordStream::read`].
 #[derive(Clone, Copy)]
 pub(crate) struct ReadOptions {
     /// A single record can exceed this.
@@ -60,9 +60,9 @@ pub(crate) struct ReadOptions {
     pub(crate) has_names: bool,
 }
 
-type Shard<R> = BTreeMap<ClientId, Entry<R>>;
+type Shard<R> = BTreeMap<ClientId, StoredRecord<R>>;
 
-struct Entry<R> {
+struct StoredRecord<R> {
     record: R,
     version: u64,
     /// Its state at its last change or sweep.
@@ -71,7 +71,7 @@ struct Entry<R> {
     is_tombstone: bool,
 }
 
-impl<R: Record> Entry<R> {
+impl<R: Record> StoredRecord<R> {
     fn new(record: R) -> Self {
         Self {
             is_tombstone: record.end() < record.last_used(),
@@ -89,17 +89,17 @@ impl<R: Record> Entry<R> {
 }
 
 /// See the module. A shard is locked before the log.
-pub(super) struct Table<R> {
+pub(super) struct RecordTable<R> {
     shards: Box<[RwLock<Shard<R>>]>,
     /// The client and the source of each record, by version.
     log: Mutex<BTreeMap<u64, (ClientId, u64)>>,
     head: AtomicU64,
     len: AtomicUsize,
     len_max: usize,
-    pub(super) families: Families,
+    pub(super) families: OverriddenRules,
 }
 
-impl<R: Record> Table<R> {
+impl<R: Record> RecordTable<R> {
     pub(super) fn new(shards: usize, len_max: usize) -> Self {
         Self {
             shards: (0..shards).map(|_| RwLock::default()).collect(),
@@ -107,7 +107,7 @@ impl<R: Record> Table<R> {
             head: AtomicU64::new(0),
             len: AtomicUsize::new(0),
             len_max,
-            families: Families::default(),
+            families: OverriddenRules::default(),
         }
     }
 
@@ -116,16 +116,16 @@ impl<R: Record> Table<R> {
     }
 
     /// Calls `look` with the record of `client`, if there is one.
-    pub(super) fn get<T>(&self, client: ClientId, look: impl FnOnce(&R) -> T) -> Option<T> {
+    pub(super) fn get<T>(&self, client: ClientId, map: impl FnOnce(&R) -> T) -> Option<T> {
         let shard = read(self.shard(client.key()));
-        shard.get(&client).map(|entry| look(&entry.record))
+        shard.get(&client).map(|entry| map(&entry.record))
     }
 
     /// Returns the first result of `look` for the records of `key` under all rules.
-    pub(super) fn find_by_key<T>(&self, key: KeyHash, look: impl Fn(&R) -> Option<T>) -> Option<T> {
+    pub(super) fn find_by_key<T>(&self, key: KeyHash, map: impl Fn(&R) -> Option<T>) -> Option<T> {
         let all = ClientId::new(RuleId(0), key)..=ClientId::new(RuleId(u64::MAX), key);
         let shard = read(self.shard(key));
-        shard.range(all).find_map(|(_, entry)| look(&entry.record))
+        shard.range(all).find_map(|(_, entry)| map(&entry.record))
     }
 
     pub(super) fn for_each(&self, mut visit: impl FnMut(&R)) {
@@ -134,7 +134,7 @@ impl<R: Record> Table<R> {
         }
     }
 
-    /// Like [`Table::for_each`], without the records that had ended at their last change or sweep.
+    /// Like [`RecordTable::for_each`], without the records that had ended at their last change or sweep.
     pub(super) fn for_each_active(&self, mut visit: impl FnMut(&R)) {
         for shard in &self.shards {
             let shard = read(shard);
@@ -148,7 +148,7 @@ impl<R: Record> Table<R> {
         if record.is_expired(now) {
             return true;
         }
-        let (client, mut new) = (record.client(), Entry::new(record));
+        let (client, mut new) = (record.client(), StoredRecord::new(record));
         let mut shard = write(self.shard(client.key()));
         if let Some(known) = shard.get_mut(&client) {
             let latest_end = known.record.end().max(new.record.end());
@@ -156,7 +156,7 @@ impl<R: Record> Table<R> {
             known.is_tombstone |= new.is_tombstone || known.record.end() < latest_end;
             if is_changed {
                 // The result can contain more than the source sent, so it goes to every peer.
-                known.version = self.append(Some(known.version), client, LOCAL);
+                known.version = self.append_to_log(Some(known.version), client, LOCAL_SOURCE);
                 let last_used = if known.is_active {
                     now
                 } else {
@@ -177,15 +177,15 @@ impl<R: Record> Table<R> {
                 // The new record would be the next to be evicted.
                 Some(lowest) if new.eviction_rank(now).is_some_and(|rank| rank < lowest) => return true,
                 Some((_, _, client)) => Some(client),
-                None => self.oldest_without_rule(&shard),
+                None => self.oldest_orphan(&shard),
             };
             let Some(evicted) = victim.and_then(|client| shard.remove(&client)) else {
                 return false;
             };
-            self.forget(&evicted, now);
+            self.record_removal(&evicted, now);
         }
         self.len.fetch_add(1, Relaxed);
-        new.version = self.append(None, client, source);
+        new.version = self.append_to_log(None, client, source);
         let last_used = new.record.last_used();
         self.update_state(&mut new, last_used, now);
         shard.insert(client, new);
@@ -193,7 +193,7 @@ impl<R: Record> Table<R> {
     }
 
     /// Returns an override of a rule that this node does not have. It is the last resort, because the rule may still arrive.
-    fn oldest_without_rule(&self, shard: &Shard<R>) -> Option<ClientId> {
+    fn oldest_orphan(&self, shard: &Shard<R>) -> Option<ClientId> {
         let configured = R::IS_OVERRIDE.then(|| self.families.configured())?;
         let orphans = shard
             .iter()
@@ -203,8 +203,8 @@ impl<R: Record> Table<R> {
             .map(|(client, _)| *client)
     }
 
-    /// Updates [`Entry::is_active`] and the families. `last_used` applies if the record has ended.
-    fn update_state(&self, entry: &mut Entry<R>, last_used: UnixMillis, now: UnixMillis) {
+    /// Updates [`StoredRecord::is_active`] and the families. `last_used` applies if the record has ended.
+    fn update_state(&self, entry: &mut StoredRecord<R>, last_used: UnixMillis, now: UnixMillis) {
         let (family, is_active) = (entry.record.client().family(), entry.record.end() > now);
         match (std::mem::replace(&mut entry.is_active, is_active), is_active) {
             _ if !R::IS_OVERRIDE => {}
@@ -214,7 +214,7 @@ impl<R: Record> Table<R> {
         }
     }
 
-    fn append(&self, replaced: Option<u64>, client: ClientId, source: u64) -> u64 {
+    fn append_to_log(&self, replaced: Option<u64>, client: ClientId, source: u64) -> u64 {
         let mut log = self.log();
         if let Some(replaced) = replaced {
             log.remove(&replaced);
@@ -225,7 +225,7 @@ impl<R: Record> Table<R> {
     }
 
     /// Accounts for an `entry` that leaves its shard.
-    fn forget(&self, entry: &Entry<R>, now: UnixMillis) {
+    fn record_removal(&self, entry: &StoredRecord<R>, now: UnixMillis) {
         self.log().remove(&entry.version);
         self.len.fetch_sub(1, Relaxed);
         if R::IS_OVERRIDE && entry.is_active {
@@ -243,7 +243,7 @@ impl<R: Record> Table<R> {
     }
 }
 
-impl<R: Record> Stream for Table<R> {
+impl<R: Record> RecordStream for RecordTable<R> {
     fn head(&self) -> u64 {
         self.head.load(SeqCst)
     }
@@ -291,14 +291,14 @@ impl<R: Record> Stream for Table<R> {
         true
     }
 
-    fn sweep(&self, turn: usize, now: UnixMillis) {
+    fn sweep(&self, round: usize, now: UnixMillis) {
         if self.len() == 0 {
             return;
         }
-        write(&self.shards[turn % self.shards.len()]).retain(|_, entry| {
+        write(&self.shards[round % self.shards.len()]).retain(|_, entry| {
             let (is_expired, last_used) = (entry.record.is_expired(now), entry.record.last_used());
             if is_expired {
-                self.forget(entry, now);
+                self.record_removal(entry, now);
             } else if entry.is_active != (entry.record.end() > now) {
                 self.update_state(entry, last_used, now);
             }

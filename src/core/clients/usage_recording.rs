@@ -4,7 +4,7 @@
 //! describe these rows, so that a report needs no configuration for a finished window:
 //!
 //! - A **label** has the name of a tier, or the period of a meter, under its ID.
-//! - [`Terms`] have the tier and the limit of one window of a meter. A client with another tier or limit has its own.
+//! - [`MeterInfo`] have the tier and the limit of one window of a meter. A client with another tier or limit has its own.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use std::time::Duration;
 use weir_rules::{KeyHash, Period, RowKey, Rule, RuleId, SyncMode, UnixMillis, Window};
 
 use super::meter::{Meter, MeteredPeriod};
-use super::record::{ClientId, Profile, TierHistory};
-use super::table::LOCAL;
+use super::record::{ClientId, ClientProfile, TierHistory};
+use super::table::LOCAL_SOURCE;
 use super::{Clients, family_name};
 use crate::decide::{Charge, Decision, Reservation};
 
 /// The tier and the limit of the last request in a meter row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Terms {
+pub struct MeterInfo {
     /// The [`tier_id`](super::tier_id).
     pub tier: RuleId,
     /// Zero without a window of the row's period.
@@ -29,13 +29,13 @@ pub struct Terms {
 impl Clients<'_> {
     /// Returns whether the rule at `place` is reported.
     #[must_use]
-    pub fn is_metered(self, place: usize) -> bool {
-        self.limiter.table().meter(place).is_some()
+    pub fn is_metered(self, index: usize) -> bool {
+        self.limiter.table().meter(index).is_some()
     }
 
     /// Counts a `charge` that is served, if its rule is reported. `decision` is that of the rule, and can be the denial of a shadow
     /// rule. With a `reservation`, the cost is counted when that is settled.
-    pub fn meter(
+    pub fn record_usage(
         self,
         charge: &Charge,
         decision: &Decision,
@@ -58,7 +58,7 @@ impl Clients<'_> {
             };
             // A finished window of one second is not worth exporting.
             if it.period.nominal() > Duration::from_secs(1) {
-                self.describe(meter, it, &row, now);
+                self.write_metadata(meter, it, &row, now);
             }
             match &mut reservation {
                 Some(reservation) => reservation.add_meter(charge, row),
@@ -70,50 +70,50 @@ impl Clients<'_> {
     }
 
     /// Writes the records of `row` that are missing or outdated.
-    fn describe(self, meter: &Meter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
+    fn write_metadata(self, meter: &Meter, it: &MeteredPeriod, row: &RowKey, now: UnixMillis) {
         let (profiles, window, family) = (&self.store().profiles, row.window, meter.family);
-        let write = |client, name: String, terms: Terms| {
+        let write = |client, name: String, info: MeterInfo| {
             let next = profiles.get(client, |known| known.tier.since_millis.saturating_add(1));
-            let profile = Profile {
+            let profile = ClientProfile {
                 client,
                 name,
                 tier: TierHistory {
                     since_millis: now.0.max(next.unwrap_or(0)),
-                    current: terms.tier.0,
-                    previous: terms.limit,
+                    current: info.tier.0,
+                    previous: info.limit,
                 },
                 expires_millis: self.limiter.counters().until(row.rule, window).0,
             };
-            profiles.merge(profile, LOCAL, now);
+            profiles.merge(profile, LOCAL_SOURCE, now);
         };
         let policy = || it.schedule.as_ref().map(|schedule| schedule.at(window.start));
-        let terms = |own: Option<u64>| Terms {
+        let info = |own: Option<u64>| MeterInfo {
             tier: meter.tier,
             limit: own.or_else(|| Some(policy()?.limit)).unwrap_or(0),
         };
-        if it.described_until.load(Relaxed) != window.end.0 {
-            it.described_until.store(window.end.0, Relaxed);
-            write(label(family, meter.tier), meter.name.clone(), terms(None));
-            write(label(family, it.id), it.period.to_string(), terms(None));
-            if !it.is_borrowed {
+        if it.recorded_until.load(Relaxed) != window.end.0 {
+            it.recorded_until.store(window.end.0, Relaxed);
+            write(label_key(family, meter.tier), meter.name.clone(), info(None));
+            write(label_key(family, it.id), it.period.to_string(), info(None));
+            if !it.shares_rows {
                 write(
-                    terms_of(family, row.rule, window, KeyHash(0)),
+                    info_key(family, row.rule, window, KeyHash(0)),
                     String::new(),
-                    terms(None),
+                    info(None),
                 );
             }
         }
-        if it.schedule.as_ref().is_some_and(|schedule| schedule.varies) {
+        if it.schedule.as_ref().is_some_and(|schedule| schedule.has_key_limits) {
             let (client, last) = (
                 ClientId::new(family, row.key),
                 window.end.minus(Duration::from_millis(1)),
             );
             let own = self.store().window_limit(client, it.period, last);
             let own = own.filter(|_| policy().is_some_and(|policy| policy.mode != SyncMode::Bounded));
-            let record = terms_of(family, row.rule, window, row.key);
-            let known = self.read_terms(record);
-            if known.map_or(it.is_borrowed || own.is_some(), |known| known != terms(own)) {
-                write(record, String::new(), terms(own));
+            let record = info_key(family, row.rule, window, row.key);
+            let known = self.read_info(record);
+            if known.map_or(it.shares_rows || own.is_some(), |known| known != info(own)) {
+                write(record, String::new(), info(own));
             }
         }
     }
@@ -128,40 +128,40 @@ impl Clients<'_> {
 
     /// Returns the periods that the rule at `place` reports, including those of its runtime limits.
     #[must_use]
-    pub fn metered_periods(self, place: usize) -> Vec<Period> {
+    pub fn metered_periods(self, index: usize) -> Vec<Period> {
         let table = self.limiter.table();
-        let periods = table.meter(place).into_iter().flat_map(|meter| &meter.periods);
+        let periods = table.meter(index).into_iter().flat_map(|meter| &meter.periods);
         periods.map(|it| it.period).collect()
     }
 
     /// Returns the recorded name of a tier, or period of a meter, of the rule `family`.
     #[must_use]
     pub fn label(self, family: RuleId, id: RuleId) -> Option<String> {
-        let name = self.store().profiles.get(label(family, id), |it| it.name.clone());
+        let name = self.store().profiles.get(label_key(family, id), |it| it.name.clone());
         name.filter(|name| !name.is_empty())
     }
 
     /// Returns the recorded terms of a meter `row` of the rule `family`.
     #[must_use]
-    pub fn terms(self, family: RuleId, row: &RowKey) -> Option<Terms> {
-        let read = |key| self.read_terms(terms_of(family, row.rule, row.window, key));
+    pub fn meter_info(self, family: RuleId, row: &RowKey) -> Option<MeterInfo> {
+        let read = |key| self.read_info(info_key(family, row.rule, row.window, key));
         read(row.key).or_else(|| read(KeyHash(0)))
     }
 
-    fn read_terms(self, record: ClientId) -> Option<Terms> {
-        self.store().profiles.get(record, |it| Terms {
+    fn read_info(self, record: ClientId) -> Option<MeterInfo> {
+        self.store().profiles.get(record, |it| MeterInfo {
             tier: RuleId(it.tier.current),
             limit: it.tier.previous,
         })
     }
 }
 
-fn label(family: RuleId, id: RuleId) -> ClientId {
+fn label_key(family: RuleId, id: RuleId) -> ClientId {
     ClientId::new(family, KeyHash(id.0.into()))
 }
 
 /// The terms of all clients have the key zero.
-fn terms_of(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
+fn info_key(family: RuleId, meter: RuleId, window: Window, key: KeyHash) -> ClientId {
     ClientId::new(
         family,
         KeyHash(key.0 ^ (u128::from(meter.0) << 64 | u128::from(window.start.0))),

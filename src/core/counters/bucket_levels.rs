@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use weir_rules::{SyncMode, UnixMillis};
 
-use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::pool::PoolKey;
 use crate::table::CounterTable;
 use crate::table::register::Registers;
 
 impl<'a> Registers<'a> {
-    pub(crate) fn of_pool(
+    pub(crate) fn for_pool(
         counters: &'a CounterTable,
         PoolKey { rule, key }: PoolKey,
         mode: SyncMode,
@@ -24,15 +24,15 @@ impl<'a> Registers<'a> {
     }
 
     /// Returns a balance with the level of a bucket that has `shape`.
-    pub(crate) fn balance(self, shape: Shape, now: UnixMillis) -> Balance {
+    pub(crate) fn load_balance(self, shape: PoolShape, now: UnixMillis) -> Balance {
         let mut balance = Balance::default();
         balance.refill(shape, 0, now);
         balance.merge(shape, self.level(now));
         balance
     }
 
-    /// Records the level of `balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
-    pub(crate) fn save(self, balance: &mut Balance, shape: Shape, horizon: Duration, now: UnixMillis) {
+    /// Records the level of `load_balance` if it begins an epoch, or has fallen and takes longer than `horizon` to refill.
+    pub(crate) fn save_balance(self, balance: &mut Balance, shape: PoolShape, horizon: Duration, now: UnixMillis) {
         let full_at = balance.without_holds().full_at(shape);
         if std::mem::take(&mut balance.needs_epoch) {
             self.begin_epoch(full_at, now);
@@ -53,12 +53,12 @@ mod tests {
 
     use super::*;
     use crate::counters::Counters;
-    use crate::table::register::Level;
+    use crate::table::register::BucketLevel;
 
     /// Five seconds before a window of the shortest class begins.
     const START: UnixMillis = UnixMillis(1_800_000_000_000 - 5_000);
     const END: UnixMillis = UnixMillis(START.0 + 10_000);
-    const SHAPE: Shape = Shape {
+    const SHAPE: PoolShape = PoolShape {
         capacity: 30,
         rate: 1,
         period_millis: 1_000,
@@ -69,7 +69,7 @@ mod tests {
 
     impl Replica {
         /// Charges or returns tokens, one step per second.
-        fn after(steps: &[i64]) -> Self {
+        fn with_charges(steps: &[i64]) -> Self {
             let replica = Self(Counters::new(64));
             for (second, tokens) in (0..).zip(steps) {
                 replica.charge(*tokens, START.plus(Duration::from_secs(second)));
@@ -79,30 +79,30 @@ mod tests {
 
         fn registers(&self) -> Registers<'_> {
             let (rule, key) = (RuleId(1), KeyHash(2));
-            Registers::of_pool(&self.0, PoolKey { rule, key }, SyncMode::Gossip)
+            Registers::for_pool(&self.0, PoolKey { rule, key }, SyncMode::Gossip)
         }
 
         fn charge(&self, tokens: i64, now: UnixMillis) {
-            let mut balance = self.registers().balance(SHAPE, now);
+            let mut balance = self.registers().load_balance(SHAPE, now);
             balance.charge(SHAPE, tokens);
-            self.registers().save(&mut balance, SHAPE, Duration::ZERO, now);
+            self.registers().save_balance(&mut balance, SHAPE, Duration::ZERO, now);
         }
 
         /// Returns a node that has received the rows of both, which replication merges by their maximum.
         fn join(&self, other: &Self) -> Self {
-            let joined = Self::after(&[]);
+            let joined = Self::with_charges(&[]);
             for Self(counters) in [self, other] {
                 counters.for_each_live(|_, view| assert!(joined.0.raise_register(&view.key, view.own, END)));
             }
             joined
         }
 
-        fn level(&self) -> Level {
+        fn level(&self) -> BucketLevel {
             self.registers().level(END)
         }
 
         /// Returns the whole seconds until the bucket is full.
-        fn refill(&self) -> u64 {
+        fn refill_seconds(&self) -> u64 {
             self.level().full_at.since(END).as_millis().div_ceil(1_000) as u64
         }
     }
@@ -115,7 +115,7 @@ mod tests {
     proptest! {
         #[test]
         fn the_merge_is_commutative_associative_and_idempotent(steps in [history(), history(), history()]) {
-            let [a, b, c] = steps.map(|steps| Replica::after(&steps));
+            let [a, b, c] = steps.map(|steps| Replica::with_charges(&steps));
             prop_assert_eq!(a.join(&b).level(), b.join(&a).level());
             prop_assert_eq!(a.join(&b).join(&c).level(), a.join(&b.join(&c)).level());
             prop_assert_eq!(a.join(&a).level(), a.level());
@@ -124,21 +124,21 @@ mod tests {
 
         #[test]
         fn without_a_reset_the_emptier_bucket_wins(one in vec(0..500_i64, 0..10), other in vec(0..500_i64, 0..10)) {
-            let (one, other) = (Replica::after(&one), Replica::after(&other));
+            let (one, other) = (Replica::with_charges(&one), Replica::with_charges(&other));
             prop_assert_eq!(one.join(&other).level(), one.level().max(other.level()));
         }
 
         #[test]
         fn no_earlier_copy_undoes_a_reset(steps in history(), copied in 0..10_usize, spent in 0..30_i64) {
-            let (replica, copy) = (Replica::after(&steps), Replica::after(&steps[..copied.min(steps.len())]));
+            let (replica, copy) = (Replica::with_charges(&steps), Replica::with_charges(&steps[..copied.min(steps.len())]));
             replica.charge(-100_000, END);
             replica.charge(spent, END);
-            prop_assert_eq!(replica.join(&copy).refill(), spent.unsigned_abs());
+            prop_assert_eq!(replica.join(&copy).refill_seconds(), spent.unsigned_abs());
         }
     }
 
     #[test]
     fn a_debt_of_many_bursts_is_recorded() {
-        assert_eq!(Replica::after(&[3_000]).refill(), 2_990);
+        assert_eq!(Replica::with_charges(&[3_000]).refill_seconds(), 2_990);
     }
 }

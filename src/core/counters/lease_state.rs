@@ -6,7 +6,7 @@ use std::time::Duration;
 use weir_rules::{SyncMode, UnixMillis};
 
 use super::Counters;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::{self, Lease};
 use crate::table::{RowRef, RowView};
 
@@ -27,7 +27,7 @@ impl LeasedRow {
     }
 
     /// Returns the hits that remain of the limit.
-    pub(crate) fn left(&self) -> u64 {
+    pub(crate) fn remaining(&self) -> u64 {
         self.room.saturating_sub(self.total())
     }
 
@@ -45,58 +45,58 @@ impl Counters {
             .filter(|view| view.mode == Some(SyncMode::Gossip))?;
         let carried = view
             .slides()
-            .then(|| self.carried_for(&view.key, self.waiting().largest(row).max(1), now));
+            .then(|| self.carryover_for(&view.key, self.waiting().largest(row).max(1), now));
         let room = self.room(&view.key, view.limit?.saturating_sub(carried.unwrap_or(0)));
         let explicit = self.lease(row);
         let lease = Lease {
-            ceiling: size::ceiling(explicit, view.peers, room, self.lead().of()),
+            ceiling: size::ceiling(explicit, view.peers, room, self.lead().nodes()),
             others: explicit.map_or(0, |lease| lease.others),
         };
         Some(LeasedRow { view, room, lease })
     }
 
     /// Sets whether decisions are bound by leases. They are not until this is called.
-    pub fn set_lead(&self, lead: Lead) {
-        self.lease_terms.lead.store(lead.to_bits(), Relaxed);
+    pub fn set_lead(&self, scope: LeaseScope) {
+        self.lease_params.scope.store(scope.to_bits(), Relaxed);
     }
 
     /// Returns whether decisions are bound by leases.
     #[inline]
     #[must_use]
-    pub fn lead(&self) -> Lead {
-        Lead::from_bits(self.lease_terms.lead.load(Relaxed))
+    pub fn lead(&self) -> LeaseScope {
+        LeaseScope::from_bits(self.lease_params.scope.load(Relaxed))
     }
 
     /// Returns the measured round-trip time to the slowest reachable peer; zero without peers.
     #[must_use]
     pub fn round_trip(&self) -> Duration {
-        Duration::from_micros(self.lease_terms.round_trip_micros.load(Relaxed))
+        Duration::from_micros(self.lease_params.round_trip_micros.load(Relaxed))
     }
 
     pub(crate) fn set_round_trip(&self, round_trip: Duration) {
         let micros = u64::try_from(round_trip.as_micros()).unwrap_or(u64::MAX);
-        self.lease_terms.round_trip_micros.store(micros, Relaxed);
+        self.lease_params.round_trip_micros.store(micros, Relaxed);
     }
 
     /// Returns when a request was last decided without the lease that it needed.
     #[must_use]
     pub fn last_lease_timeout(&self) -> Option<UnixMillis> {
-        Some(UnixMillis(self.lease_terms.timed_out_at.load(Relaxed))).filter(|at| at.0 > 0)
+        Some(UnixMillis(self.lease_params.timed_out_at.load(Relaxed))).filter(|at| at.0 > 0)
     }
 
-    pub(crate) fn note_lease_timeout(&self, now: UnixMillis) {
-        self.lease_terms.timed_out_at.store(now.0, Relaxed);
+    pub(crate) fn record_lease_timeout(&self, now: UnixMillis) {
+        self.lease_params.timed_out_at.store(now.0, Relaxed);
     }
 
     /// Sets whether leased hits in the first half of a limit wait for the next tick.
-    pub(crate) fn batch_first_half(&self, batches: bool) {
-        self.lease_terms.batches_first_half.store(batches, Relaxed);
+    pub(crate) fn set_batching(&self, batches: bool) {
+        self.lease_params.batches_first_half.store(batches, Relaxed);
     }
 
-    /// Returns the last value of [`Counters::batch_first_half`].
+    /// Returns the last value of [`Counters::set_batching`].
     #[inline]
     pub(crate) fn is_batching(&self) -> bool {
-        self.lease_terms.batches_first_half.load(Relaxed)
+        self.lease_params.batches_first_half.load(Relaxed)
     }
 
     /// Raises the lease of `row` to `own` hits and this node's part of the remaining ones.

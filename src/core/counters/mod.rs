@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use crate::clients::ClientStore;
-use crate::decide::WaitingRoom;
-use crate::gossip::heartbeat::Pulse;
+use crate::decide::WaitQueues;
+use crate::gossip::heartbeat::Heartbeat;
 use crate::lease::pool::Pools;
 use crate::table::CounterTable;
 
@@ -25,16 +25,16 @@ pub struct Counters {
     table: CounterTable,
     pools: Pools,
     client_store: Box<ClientStore>,
-    waiting: Arc<WaitingRoom>,
-    lease_terms: LeaseTerms,
-    pulse: Pulse,
+    waiting: Arc<WaitQueues>,
+    lease_params: LeaseParams,
+    heartbeat: Heartbeat,
 }
 
 /// The lease parameters that apply to all rows.
 #[derive(Default)]
-struct LeaseTerms {
-    /// As [`Lead::to_bits`] writes it.
-    lead: AtomicU64,
+struct LeaseParams {
+    /// As [`LeaseScope::to_bits`] writes it.
+    scope: AtomicU64,
     /// Of the slowest peer.
     round_trip_micros: AtomicU64,
     /// Leased hits in the first half of a limit are replicated with the next tick.
@@ -46,14 +46,14 @@ struct LeaseTerms {
 impl Counters {
     /// Creates the state for a table of `rows` rows.
     pub(crate) fn new(rows: u32) -> Self {
-        let waiting = Arc::<WaitingRoom>::default();
+        let waiting = Arc::<WaitQueues>::default();
         Self {
-            table: CounterTable::new(rows, Arc::<WaitingRoom>::clone(&waiting)),
+            table: CounterTable::new(rows, Arc::<WaitQueues>::clone(&waiting)),
             pools: Pools::new(rows),
             client_store: Box::new(ClientStore::new(rows)),
             waiting,
-            lease_terms: LeaseTerms::default(),
-            pulse: Pulse::default(),
+            lease_params: LeaseParams::default(),
+            heartbeat: Heartbeat::default(),
         }
     }
 
@@ -68,15 +68,15 @@ impl Counters {
 
     /// Where requests wait for rights of rows.
     #[must_use]
-    pub fn waiting(&self) -> &Arc<WaitingRoom> {
+    pub fn waiting(&self) -> &Arc<WaitQueues> {
         &self.waiting
     }
 
     /// Up to when the counts of peers are known.
     #[inline]
     #[must_use]
-    pub fn pulse(&self) -> &Pulse {
-        &self.pulse
+    pub fn pulse(&self) -> &Heartbeat {
+        &self.heartbeat
     }
 
     /// Returns how often the level of a token bucket was dropped for lack of room, so that the bucket may have refilled early.

@@ -5,7 +5,7 @@ use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 use super::Counters;
 use crate::bounded::share_source::Shares;
-use crate::table::{CapacityLosses, CounterStats, Policy, RowRef, RowView, Short, TableFull};
+use crate::table::{CapacityLosses, CounterStats, Policy, RowRef, RowView, Shortfall, TableFull};
 
 macro_rules! forward_to_table {
     ($($(#[$attr:meta])* fn $name:ident $(<$life:lifetime>)? ($($arg:ident: $type:ty),*) $(-> $out:ty)?;)*) => {
@@ -51,7 +51,7 @@ forward_to_table! {
     fn consume(row: RowRef, hits: u64);
     fn replace_peers(row: RowRef, sum: u64);
     fn replace_peers_less(row: RowRef, spent: u64, given: u64);
-    fn take_wanted() -> Option<Short>;
+    fn take_wanted() -> Option<Shortfall>;
     #[must_use] fn resets(rule: RuleId, window: Window, key: KeyHash) -> u64;
     #[must_use] fn live_resets() -> u32;
     fn note_time(now: UnixMillis);

@@ -4,7 +4,7 @@ use smallvec::SmallVec;
 use weir_rules::{Hits, KeyHash, Period, UnixMillis, Window};
 
 use crate::table::RowRef;
-use crate::table::tokens::Short;
+use crate::table::tokens::Shortfall;
 
 /// One rule to charge for a request, and whom.
 #[derive(Clone, Copy, Debug)]
@@ -23,7 +23,7 @@ pub enum Outcome {
     /// Counted in every window of every charge.
     #[default]
     Admitted,
-    /// Counted nowhere. `window` is the index in [`Decision::windows`] of the one that stopped it (of
+    /// Counted nowhere. `encode` is the index in [`Decision::windows`] of the one that stopped it (of
     /// several, the one that resets last).
     Denied {
         /// See the variant.
@@ -106,15 +106,15 @@ pub(crate) enum StateKind {
 }
 
 impl StateKind {
-    /// Decodes the result of [`StateKind::window`]; `None` for a real window.
+    /// Decodes the result of [`StateKind::encode`]; `None` for a real window.
     #[inline]
-    fn of(window: Window) -> Option<Self> {
+    fn decode(window: Window) -> Option<Self> {
         let mut kinds = [Self::Bucket, Self::Concurrency, Self::Ban].into_iter();
         kinds.find(|kind| window.start.0 == *kind as u64)
     }
 
     /// Encodes this kind and the time of the `reset` for [`WindowState::window`].
-    pub(crate) fn window(self, reset: UnixMillis) -> Window {
+    pub(crate) fn encode(self, reset: UnixMillis) -> Window {
         Window {
             start: UnixMillis(self as u64),
             end: reset,
@@ -127,19 +127,19 @@ impl WindowState {
     #[inline]
     #[must_use]
     pub fn is_window(&self) -> bool {
-        StateKind::of(self.window).is_none()
+        StateKind::decode(self.window).is_none()
     }
 
     /// Returns whether it describes a token bucket: `limit` is the burst, and `remaining` the tokens.
     #[must_use]
     pub fn is_bucket(&self) -> bool {
-        StateKind::of(self.window) == Some(StateKind::Bucket)
+        StateKind::decode(self.window) == Some(StateKind::Bucket)
     }
 
     /// Returns whether it describes a concurrency limit.
     #[must_use]
     pub fn is_concurrency(&self) -> bool {
-        StateKind::of(self.window) == Some(StateKind::Concurrency)
+        StateKind::decode(self.window) == Some(StateKind::Concurrency)
     }
 
     /// Returns whether the admitted `charge` has found this bucket full, or these slots free. Such a request names its key for operators.
@@ -155,13 +155,13 @@ impl WindowState {
     /// Returns whether it describes an active ban.
     #[must_use]
     pub fn is_ban(&self) -> bool {
-        StateKind::of(self.window) == Some(StateKind::Ban)
+        StateKind::decode(self.window) == Some(StateKind::Ban)
     }
 
     /// Returns its name in headers and logs: the period of a window, `rate`, `concurrent` or `ban`.
     #[must_use]
     pub fn label(&self) -> String {
-        match StateKind::of(self.window) {
+        match StateKind::decode(self.window) {
             Some(StateKind::Bucket) => "rate".to_owned(),
             Some(StateKind::Concurrency) => "concurrent".to_owned(),
             Some(StateKind::Ban) => "ban".to_owned(),
@@ -172,7 +172,7 @@ impl WindowState {
 
 /// What replication has to do with what was counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Due {
+pub enum SyncAction {
     /// Nothing now: it takes the rows when it comes to it.
     #[default]
     No,
@@ -183,7 +183,7 @@ pub enum Due {
     Await,
 }
 
-impl Due {
+impl SyncAction {
     /// Whether replication is to be woken.
     #[must_use]
     pub fn is_due(self) -> bool {
@@ -198,21 +198,21 @@ pub struct Decision {
     pub outcome: Outcome,
     /// Every window that was looked at, in the order of the charges.
     pub windows: SmallVec<[WindowState; 4]>,
-    /// Whether some counted row is due (see [`weir_rules::Significance::is_due`]).
-    pub due: Due,
+    /// Whether some counted row is due (see [`weir_rules::SendThresholds::is_due`]).
+    pub due: SyncAction,
     /// A row was made for it, or counted its first hit of this node: the moment to tell
     /// [`super::Limiter::names`] who its key is.
     pub created: bool,
     /// Rows that lack rights, where that alone stopped the request: the limits are not known to be reached, so
     /// peers may have rights to give. Empty when it was admitted, and when no rights would help it. See
     /// [`super::Limiter::want`].
-    pub short: SmallVec<[Short; 1]>,
+    pub short: SmallVec<[Shortfall; 1]>,
     /// Why the window that denied it did so, if it was denied.
     pub reason: DenialReason,
 }
 
 /// Listed by a decision that has not begun, because a rule has more than windows.
-const UNDECIDED: Short = Short {
+const UNDECIDED: Shortfall = Shortfall {
     row: RowRef {
         slot: u32::MAX,
         epoch: 0,

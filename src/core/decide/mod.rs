@@ -25,7 +25,7 @@ mod waiting;
 mod window_check;
 
 pub use admission::{Admission, AdmissionEnd, WaitLimits};
-pub use decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
+pub use decision::{Charge, Decision, DenialReason, SyncAction, Outcome, WindowState};
 pub use headers::HeaderNames;
 pub use limiter::{Adjustment, Ban, BanStats, KeyLoad, KeyUsage, Limiter};
 pub use reservation::Reservation;
@@ -33,5 +33,5 @@ pub use resets::ResetError;
 pub use rules::active::Rules;
 pub use rules::amendment::Amendment;
 pub use rules::networks::Networks;
-pub(crate) use waiting::Demand;
-pub use waiting::{Waiting, WaitingRoom, WaitingStats, Woken};
+pub(crate) use waiting::LeaseDemand;
+pub use waiting::{WaitHandle, WaitQueues, WaitingStats, WakeReason};

@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
-use weir_rules::{Companion, Hits, RowKey, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, Hits, RowKey, SyncMode, UnixMillis};
 
 use super::decision::{Charge, WindowState};
-use super::window_check::Step;
+use super::window_check::WindowCheck;
 use crate::counters::Counters;
 use crate::lease::pool::PoolRef;
 
@@ -20,22 +20,22 @@ use crate::lease::pool::PoolRef;
 /// disconnecting. Before that, dropping it refunds them.
 pub struct Reservation {
     counters: Arc<Counters>,
-    since: UnixMillis,
-    is_let_in: bool,
+    admitted_at: UnixMillis,
+    is_forwarded: bool,
     holds: SmallVec<[Hold; 1]>,
 }
 
 struct Hold {
     /// The place of its state in the decision.
-    at: usize,
+    state_index: usize,
     rule: usize,
     hits: Hits,
     limit: u64,
     mode: SyncMode,
-    place: Place,
+    target: HoldTarget,
 }
 
-enum Place {
+enum HoldTarget {
     /// The row of a usage report, which gets the cost and has no hold.
     Meter(RowKey),
     /// `row` has the hold, and `costs` gets the cost. `carried` is the weight of the previous window.
@@ -48,16 +48,16 @@ enum Place {
 }
 
 /// The result of settling one hold.
-pub(crate) struct Settled {
+pub(crate) struct Settlement {
     /// The place of its state in the decision.
-    pub(crate) at: usize,
+    pub(crate) state_index: usize,
     pub(crate) held: u64,
     pub(crate) cost: u64,
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
     /// The usage of a window afterwards; zero for a bucket.
     pub(crate) used: u64,
-    pub(crate) changed: SmallVec<[RowKey; 2]>,
+    pub(crate) changed_rows: SmallVec<[RowKey; 2]>,
     wakes_replication: bool,
 }
 
@@ -65,42 +65,42 @@ impl Reservation {
     pub(crate) fn new(counters: Arc<Counters>, since: UnixMillis) -> Self {
         Self {
             counters,
-            since,
-            is_let_in: false,
+            admitted_at: since,
+            is_forwarded: false,
             holds: SmallVec::new(),
         }
     }
 
-    /// Adds the hits of `step`, whose `state` is at the place `at` of the decision.
-    pub(crate) fn add_window(&mut self, at: usize, step: &Step<'_>, state: &WindowState) {
-        let terms = step.terms(&self.counters, state.window, None, self.since);
+    /// Adds the hits of `step`, whose `state` is at the place `state_index` of the decision.
+    pub(crate) fn add_window(&mut self, state_index: usize, check: &WindowCheck<'_>, state: &WindowState) {
+        let quota = check.quota(&self.counters, state.window, None, self.admitted_at);
         self.holds.push(Hold {
-            at,
-            rule: step.charge.rule,
-            hits: step.charge.hits,
+            state_index,
+            rule: check.charge.rule,
+            hits: check.charge.hits,
             limit: state.limit,
-            mode: terms.mode,
-            place: Place::Window {
-                row: step.row_key(&self.counters, state.window),
+            mode: quota.mode,
+            target: HoldTarget::Window {
+                row: check.row_key(&self.counters, state.window),
                 costs: RowKey {
-                    rule: step.entry.id,
+                    rule: check.entry.id,
                     window: state.window,
-                    key: step.client_key(&self.counters, state.window),
+                    key: check.client_key(&self.counters, state.window),
                 },
-                carried: step.carried(terms, &self.counters, state.window, self.since),
+                carried: check.carried_hits(quota, &self.counters, state.window, self.admitted_at),
             },
         });
     }
 
-    pub(crate) fn add_bucket(&mut self, at: usize, charge: &Charge, bucket: PoolRef) {
+    pub(crate) fn add_bucket(&mut self, state_index: usize, charge: &Charge, bucket: PoolRef) {
         self.holds.push(Hold {
-            at,
+            state_index,
             rule: charge.rule,
             hits: charge.hits,
             // A cost beyond the burst becomes debt.
             limit: Hits::MAX.into(),
             mode: bucket.mode,
-            place: Place::Bucket(bucket),
+            target: HoldTarget::Bucket(bucket),
         });
     }
 
@@ -108,29 +108,29 @@ impl Reservation {
     pub(crate) fn add_meter(&mut self, charge: &Charge, row: RowKey) {
         self.holds.push(Hold {
             // It has no state in the decision.
-            at: usize::MAX,
+            state_index: usize::MAX,
             rule: charge.rule,
             hits: charge.hits,
             limit: u64::MAX,
             mode: SyncMode::Gossip,
-            place: Place::Meter(row),
+            target: HoldTarget::Meter(row),
         });
     }
 
     /// The request goes to its upstream.
     pub fn let_in(&mut self) {
-        self.is_let_in = true;
+        self.is_forwarded = true;
     }
 
     /// Settles each hold at the `cost` for the place of its rule and its hits. Returns whether replication must be woken.
     pub(crate) fn settle(
         mut self,
         cost: impl Fn(usize, Hits) -> u64,
-        mut report: impl FnMut(&Settled),
+        mut report: impl FnMut(&Settlement),
     ) -> bool {
         let mut wakes = false;
         for hold in self.holds.drain(..) {
-            let settled = hold.settle(&self.counters, cost(hold.rule, hold.hits), self.since);
+            let settled = hold.settle(&self.counters, cost(hold.rule, hold.hits), self.admitted_at);
             wakes |= settled.wakes_replication;
             report(&settled);
         }
@@ -141,49 +141,49 @@ impl Reservation {
 impl Drop for Reservation {
     fn drop(&mut self) {
         for hold in self.holds.drain(..) {
-            let hits = if self.is_let_in { hold.hits.get() } else { 0 };
-            hold.settle(&self.counters, hits.into(), self.since);
+            let hits = if self.is_forwarded { hold.hits.get() } else { 0 };
+            hold.settle(&self.counters, hits.into(), self.admitted_at);
         }
     }
 }
 
 impl Hold {
-    fn settle(&self, counters: &Counters, cost: u64, since: UnixMillis) -> Settled {
+    fn settle(&self, counters: &Counters, cost: u64, since: UnixMillis) -> Settlement {
         let (held, cost) = (u64::from(self.hits.get()), cost.min(self.limit));
-        let mut settled = Settled {
-            at: self.at,
+        let mut settled = Settlement {
+            state_index: self.state_index,
             held,
             cost,
             limit: self.limit,
             mode: self.mode,
             used: 0,
-            changed: SmallVec::new(),
+            changed_rows: SmallVec::new(),
             wakes_replication: false,
         };
-        match self.place {
-            Place::Meter(_) if cost == 0 => {}
-            Place::Meter(row) => {
+        match self.target {
+            HoldTarget::Meter(_) if cost == 0 => {}
+            HoldTarget::Meter(row) => {
                 counters.add(&row, cost, since);
             }
-            Place::Bucket(bucket) => {
-                let now = Some(counters.last_told())
-                    .filter(|told| told.0 > 0)
+            HoldTarget::Bucket(bucket) => {
+                let now = Some(counters.last_time())
+                    .filter(|time| time.0 > 0)
                     .unwrap_or(since);
                 settled.wakes_replication = bucket.settle(counters, held, cost, now);
             }
-            Place::Window { row, costs, carried } => {
+            HoldTarget::Window { row, costs, carried } => {
                 // Under a rule that does not count responses, the hold is already in the limit's own row.
                 let (cost, held) = if costs == row {
                     (cost.saturating_sub(held), held.saturating_sub(cost))
                 } else {
                     (cost, held)
                 };
-                for (changed, hits) in [(costs, cost), (row.companion(Companion::Refunds), held)] {
+                for (changed, hits) in [(costs, cost), (row.companion(CompanionKind::Refunds), held)] {
                     if hits > 0
                         && let Some(added) = counters.add(&changed, hits, since)
                     {
-                        counters.note_hit(added.slot, row.window, since);
-                        settled.changed.push(changed);
+                        counters.record_hit(added.slot, row.window, since);
+                        settled.changed_rows.push(changed);
                     }
                 }
                 // The holds may have moved to another row meanwhile.
@@ -196,7 +196,7 @@ impl Hold {
                     });
                     RowKey { key, ..row }
                 };
-                settled.used = carried + counters.net(&row, counters.counts_of(&row).total_in(self.mode));
+                settled.used = carried + counters.net_hits(&row, counters.counts_of(&row).total_in(self.mode));
             }
         }
         settled

@@ -30,7 +30,7 @@ pub enum ResetError {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{Hits, KeyHash, RowKey, Rule, RuleId, Significance, SyncMode, UnixMillis};
+    use weir_rules::{Hits, KeyHash, RowKey, Rule, RuleId, SendThresholds, SyncMode, UnixMillis};
 
     use super::*;
     use crate::decide::decision::{Charge, Outcome};
@@ -41,7 +41,7 @@ mod tests {
 
     fn limiter(windows: &[&str], mode: SyncMode) -> Limiter {
         let windows = windows.iter().map(|text| text.parse().unwrap());
-        Limiter::new(vec![Rule::new("r", windows)], mode, Significance::default(), 64)
+        Limiter::new(vec![Rule::new("r", windows)], mode, SendThresholds::default(), 64)
     }
 
     fn admitted(limiter: &Limiter, key: KeyHash, now: UnixMillis) -> usize {
@@ -50,8 +50,8 @@ mod tests {
             key,
             hits: Hits::ONE,
         };
-        let asks = std::iter::repeat_with(|| limiter.check(&[charge], now).outcome);
-        asks.take_while(|outcome| *outcome == Outcome::Admitted).count()
+        let outcomes = std::iter::repeat_with(|| limiter.check(&[charge], now).outcome);
+        outcomes.take_while(|outcome| *outcome == Outcome::Admitted).count()
     }
 
     #[test]

@@ -1,105 +1,105 @@
 //! One window asked for one charge: the steps that a decision is made of.
 
 use smallvec::SmallVec;
-use weir_rules::{KeyHash, Limit, Overflow, RowKey, SyncMode, UnixMillis, Window};
+use weir_rules::{KeyHash, Limit, OverflowPolicy, RowKey, SyncMode, UnixMillis, Window};
 
 use super::decision::{Charge, WindowState};
 use super::rules::window::WindowEntry;
 use crate::clients::ClientId;
 use crate::counters::Counters;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 use crate::table::capacity_loss::CapacityLoss;
-use crate::table::sliding::{self, Usage};
-use crate::table::storage::slot::{Ask, Counts, OWN_MAX, Offer, Taking};
-use crate::table::{Refusal, RowRef};
+use crate::table::sliding::{self, WindowUsage};
+use crate::table::storage::slot::{RowRequest, Counts, OWN_MAX, AdmitResult, CountMode};
+use crate::table::{InsertError, RowRef};
 
 /// Times that a group may be closed under a decision whose clock is behind before it starts over.
-const TURNS_MAX: u32 = 16;
+const GROUP_RETRIES_MAX: u32 = 16;
 
 /// One window to be asked for one charge.
 #[derive(Clone, Copy)]
-pub(crate) struct Step<'a> {
+pub(crate) struct WindowCheck<'a> {
     pub(crate) entry: &'a WindowEntry,
     pub(crate) charge: &'a Charge,
     /// Whether leases apply.
-    pub(crate) lead: Lead,
+    pub(crate) scope: LeaseScope,
 }
 
 /// By what one step is decided.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Terms {
+pub(crate) struct Quota {
     pub(crate) limit: u64,
     pub(crate) mode: SyncMode,
     /// What may be counted in the window itself: the limit, plus refunds, less the weight of the previous window.
-    pub(crate) room: u64,
+    pub(crate) count_max: u64,
 }
 
 /// Why the terms of a step are needed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum Access {
     Read,
     Count,
 }
 
-pub(crate) type Steps<'a> = SmallVec<[Step<'a>; 8]>;
+pub(crate) type WindowChecks<'a> = SmallVec<[WindowCheck<'a>; 8]>;
 /// What is reserved for each of the steps, in their order.
-pub(crate) type Held = SmallVec<[Hold; 8]>;
+pub(crate) type ReservedHits = SmallVec<[ReservedSlot; 8]>;
 
 /// Where the hits of one step are reserved.
-pub(crate) struct Hold {
+pub(crate) struct ReservedSlot {
     /// `None` where they pass uncounted.
     pub(crate) slot: Option<u32>,
     pub(crate) window: Window,
-    pub(crate) terms: Terms,
+    pub(crate) quota: Quota,
 }
 
-pub(crate) enum Answer {
+pub(crate) enum CheckResult {
     Taken {
         slot: u32,
         counts: Counts,
         window: Window,
         /// By what it was decided.
-        terms: Terms,
+        quota: Quota,
         created: bool,
     },
-    /// There is no room to count, and that is to stop nobody: see [`Overflow`].
+    /// There is no room to count, and that is to stop nobody: see [`OverflowPolicy`].
     Uncounted {
         window: Window,
-        terms: Terms,
+        quota: Quota,
     },
-    Refused {
+    Rejected {
         window: Window,
-        terms: Terms,
+        quota: Quota,
         created: bool,
         /// The limit is known to be reached. Otherwise there are no rights, the lease is used up, or there is no
         /// room to count in.
-        is_reached: bool,
+        is_limit_reached: bool,
     },
     Contended,
 }
 
 /// Where a reservation ended.
 #[derive(Clone, Copy)]
-pub(crate) enum Stop {
+pub(crate) enum ReserveFailure {
     Full(usize),
     Contended(usize),
 }
 
-impl Answer {
+impl CheckResult {
     /// This answer, of a row that was made for the question before this one.
     fn or_created(mut self, before: bool) -> Self {
-        if let Self::Taken { created, .. } | Self::Refused { created, .. } = &mut self {
+        if let Self::Taken { created, .. } | Self::Rejected { created, .. } = &mut self {
             *created |= before;
         }
         self
     }
 }
 
-impl Step<'_> {
-    /// Begins to fetch what [`Step::offer`] reads first.
+impl WindowCheck<'_> {
+    /// Begins to fetch what [`WindowCheck::try_take`] reads first.
     #[inline]
     pub(crate) fn prefetch(&self, counters: &Counters, now: UnixMillis) {
-        if let Some((_, salt)) = self.entry.window_at(now) {
+        if let Some((_, salt)) = self.entry.cached_window_at(now) {
             // Where to look first; a client that was reset is elsewhere.
             counters.prefetch(self.charge.key.0 ^ salt);
         }
@@ -108,191 +108,191 @@ impl Step<'_> {
     /// Asks the window for room. What has no rights is decided by the fallback of a replica without a share, if
     /// there is one.
     #[inline(always)]
-    pub(crate) fn offer(&self, counters: &Counters, taking: Taking, now: UnixMillis) -> Answer {
-        let answer = self.offer_by(counters, taking, now, None);
-        match answer {
-            Answer::Refused {
-                terms,
+    pub(crate) fn try_take(&self, counters: &Counters, taking: CountMode, now: UnixMillis) -> CheckResult {
+        let result = self.try_take_in_mode(counters, taking, now, None);
+        match result {
+            CheckResult::Rejected {
+                quota,
                 window,
                 created,
                 ..
-            } if terms.mode == SyncMode::Bounded => match self.fallback(counters, window) {
+            } if quota.mode == SyncMode::Bounded => match self.fallback_mode(counters, window) {
                 Some(mode) => {
                     // Rows of a bounded window have no leases.
-                    let lead = Lead::FREE;
-                    Self { lead, ..*self }
-                        .offer_by(counters, taking, now, Some(mode))
+                    let scope = LeaseScope::FREE;
+                    Self { scope, ..*self }
+                        .try_take_in_mode(counters, taking, now, Some(mode))
                         .or_created(created)
                 }
-                None => answer,
+                None => result,
             },
-            _ => answer,
+            _ => result,
         }
     }
 
     /// Asks the window for room, by its own mode unless another is given.
     #[inline(always)]
-    fn offer_by(
+    fn try_take_in_mode(
         &self,
         counters: &Counters,
-        taking: Taking,
+        taking: CountMode,
         now: UnixMillis,
         mode: Option<SyncMode>,
-    ) -> Answer {
-        if let Some((window, salt)) = self.entry.window_at(now) {
-            let terms = self.terms_for(Purpose::Count, counters, window, mode, now);
-            let ask = self.ask(counters, (window, salt), terms);
-            if let Some((slot, offer)) = counters.offer_existing(&ask, taking) {
-                return self.answer(slot, offer, (window, terms), false);
+    ) -> CheckResult {
+        if let Some((window, salt)) = self.entry.cached_window_at(now) {
+            let quota = self.quota_for(Access::Count, counters, window, mode, now);
+            let request = self.slot_request(counters, (window, salt), quota);
+            if let Some((slot, offer)) = counters.admit_existing(&request, taking) {
+                return self.to_result(slot, offer, (window, quota), false);
             }
         }
-        self.offer_new(counters, taking, now, mode)
+        self.try_take_new_row(counters, taking, now, mode)
     }
 
-    /// [`Step::offer_by`] where the row or even its group may have to be made.
+    /// [`WindowCheck::try_take_in_mode`] where the row or even its group may have to be made.
     #[cold]
-    fn offer_new(
+    fn try_take_new_row(
         &self,
         counters: &Counters,
-        taking: Taking,
+        taking: CountMode,
         now: UnixMillis,
         mode: Option<SyncMode>,
-    ) -> Answer {
-        for _ in 0..TURNS_MAX {
+    ) -> CheckResult {
+        for _ in 0..GROUP_RETRIES_MAX {
             let group = self.entry.group_at(counters, now);
             let Some(group) = group.as_ref() else {
-                return self.without_room(counters, self.entry.period.window_at(now), mode, now);
+                return self.on_overflow(counters, self.entry.period.window_at(now), mode, now);
             };
-            let terms = self.terms_for(Purpose::Count, counters, group.window, mode, now);
-            let ask = self.ask(counters, (group.window, group.salt()), terms);
-            return match counters.offer(group, &ask, taking, now) {
-                Ok((row, offer)) => self.answer(row.slot, offer, (group.window, terms), row.created),
+            let quota = self.quota_for(Access::Count, counters, group.window, mode, now);
+            let request = self.slot_request(counters, (group.window, group.salt()), quota);
+            return match counters.admit(group, &request, taking, now) {
+                Ok((row, offer)) => self.to_result(row.slot, offer, (group.window, quota), row.created),
                 // Only groups of ended windows are closed: this clock is behind. `group_at` turns again.
-                Err(Refusal::GroupClosed) => continue,
-                Err(Refusal::Full) => self.without_room(counters, group.window, mode, now),
+                Err(InsertError::GroupClosed) => continue,
+                Err(InsertError::Full) => self.on_overflow(counters, group.window, mode, now),
             };
         }
-        Answer::Contended
+        CheckResult::Contended
     }
 
-    fn without_room(
+    fn on_overflow(
         &self,
         counters: &Counters,
         window: Window,
         mode: Option<SyncMode>,
         now: UnixMillis,
-    ) -> Answer {
-        let terms = self.terms(counters, window, mode, now);
-        let refused = Answer::Refused {
+    ) -> CheckResult {
+        let quota = self.quota(counters, window, mode, now);
+        let rejected = CheckResult::Rejected {
             window,
-            terms,
+            quota,
             created: false,
-            is_reached: false,
+            is_limit_reached: false,
         };
-        if terms.mode != SyncMode::Bounded {
-            return refused;
+        if quota.mode != SyncMode::Bounded {
+            return rejected;
         }
-        counters.note_overflow();
-        match self.entry.failing.overflow {
-            Overflow::Deny => refused,
-            Overflow::Allow => Answer::Uncounted { window, terms },
+        counters.record_overflow();
+        match self.entry.on_failure.overflow {
+            OverflowPolicy::Deny => rejected,
+            OverflowPolicy::Allow => CheckResult::Uncounted { window, quota },
         }
     }
 
     /// The mode that decides in place of bounded in `window`: none once this replica has a share of it.
     #[cold]
-    pub(crate) fn fallback(&self, counters: &Counters, window: Window) -> Option<SyncMode> {
-        let mode = self.entry.failing.without_share.fallback();
-        mode.filter(|_| !counters.is_decided(window.start))
+    pub(crate) fn fallback_mode(&self, counters: &Counters, window: Window) -> Option<SyncMode> {
+        let mode = self.entry.on_failure.without_share.fallback();
+        mode.filter(|_| !counters.has_share(window.start))
     }
 
     #[inline]
-    pub(crate) fn terms(
+    pub(crate) fn quota(
         &self,
         counters: &Counters,
         window: Window,
         mode: Option<SyncMode>,
         now: UnixMillis,
-    ) -> Terms {
-        self.terms_for(Purpose::Read, counters, window, mode, now)
+    ) -> Quota {
+        self.quota_for(Access::Read, counters, window, mode, now)
     }
 
     #[inline]
-    fn terms_for(
+    fn quota_for(
         &self,
-        purpose: Purpose,
+        access: Access,
         counters: &Counters,
         window: Window,
         mode: Option<SyncMode>,
         now: UnixMillis,
-    ) -> Terms {
+    ) -> Quota {
         let policy = self.entry.schedule.at(window.start);
         let mode = mode.unwrap_or(policy.mode);
-        let terms = Terms {
+        let quota = Quota {
             limit: policy.limit,
             mode,
-            room: policy.limit,
+            count_max: policy.limit,
         };
-        if self.entry.adjusts {
-            self.adjusted(terms, purpose, counters, window, now)
+        if self.entry.is_adjusted {
+            self.adjust_quota(quota, access, counters, window, now)
         } else {
-            terms
+            quota
         }
     }
 
-    /// Applies the limit of the key, refunds and the previous window to the `terms` of the rule.
+    /// Applies the limit of the key, refunds and the previous window to the `quota` of the rule.
     #[inline(never)]
-    fn adjusted(
+    fn adjust_quota(
         &self,
-        mut terms: Terms,
-        purpose: Purpose,
+        mut quota: Quota,
+        access: Access,
         counters: &Counters,
         window: Window,
         now: UnixMillis,
-    ) -> Terms {
-        let row = self.entry.refunds.then(|| self.row_key(counters, window));
-        if self.entry.varies {
-            terms.limit = self.client_limit(terms, counters, now).unwrap_or(terms.limit);
-            if purpose == Purpose::Count {
-                counters.note_limit(&self.row_key(counters, window), terms.limit, now);
+    ) -> Quota {
+        let row = self.entry.has_refunds.then(|| self.row_key(counters, window));
+        if self.entry.varies_by_key {
+            quota.limit = self.client_limit(quota, counters, now).unwrap_or(quota.limit);
+            if access == Access::Count {
+                counters.record_limit(&self.row_key(counters, window), quota.limit, now);
             }
-        } else if !self.entry.holds {
-            terms.limit = row
+        } else if !self.entry.has_holds {
+            quota.limit = row
                 .and_then(|row| counters.stated_limit(&row))
-                .unwrap_or(terms.limit);
+                .unwrap_or(quota.limit);
         }
-        let available = terms
+        let available = quota
             .limit
-            .saturating_sub(self.carried(terms, counters, window, now));
-        terms.room = row.map_or(available, |row| counters.room(&row, available));
-        if let Some(row) = row.filter(|_| terms.room == OWN_MAX) {
-            terms.room = self.room_after_saturation(counters, &row, available, now);
+            .saturating_sub(self.carried_hits(quota, counters, window, now));
+        quota.count_max = row.map_or(available, |row| counters.room(&row, available));
+        if let Some(row) = row.filter(|_| quota.count_max == OWN_MAX) {
+            quota.count_max = self.saturated_count_max(counters, &row, available, now);
         }
-        terms
+        quota
     }
 
     /// Returns the runtime limit of the client. Bounded mode has allocated its tokens by the rule's limit.
-    fn client_limit(&self, terms: Terms, counters: &Counters, now: UnixMillis) -> Option<u64> {
+    fn client_limit(&self, quota: Quota, counters: &Counters, now: UnixMillis) -> Option<u64> {
         let family = self
             .entry
-            .client_limits
-            .filter(|_| terms.mode != SyncMode::Bounded)?;
+            .override_family
+            .filter(|_| quota.mode != SyncMode::Bounded)?;
         let client = ClientId::new(family, self.charge.key);
         counters
             .client_store()
             .window_limit(client, self.entry.period, now)
     }
 
-    /// Returns the room of a `row` whose refunds and limit add up to the largest count. Holds move to a new row.
+    /// Returns the room of a `find_or_insert_row` whose refunds and limit add up to the largest count. Holds move to a new row.
     #[cold]
-    fn room_after_saturation(
+    fn saturated_count_max(
         &self,
         counters: &Counters,
         row: &RowKey,
         available: u64,
         now: UnixMillis,
     ) -> u64 {
-        if self.entry.holds
+        if self.entry.has_holds
             && available <= Limit::MAX
             && counters.end_generation(row, self.client_key(counters, row.window), now)
         {
@@ -305,15 +305,15 @@ impl Step<'_> {
     }
 
     /// Returns the hits of the previous window that still count at `now`.
-    pub(crate) fn carried(&self, terms: Terms, counters: &Counters, window: Window, now: UnixMillis) -> u64 {
-        if !self.entry.slides {
+    pub(crate) fn carried_hits(&self, quota: Quota, counters: &Counters, window: Window, now: UnixMillis) -> u64 {
+        if !self.entry.is_sliding {
             return 0;
         }
-        let request = sliding::Request {
-            limit: terms.limit,
+        let request = sliding::SlidingRequest {
+            limit: quota.limit,
             cost: self.charge.hits.get().into(),
         };
-        sliding::carried(self.previous(counters, window, terms.mode), request, window, now)
+        sliding::carryover(self.previous_usage(counters, window, quota.mode), request, window, now)
     }
 
     /// Returns the row that it counts in during `window`.
@@ -326,22 +326,22 @@ impl Step<'_> {
     }
 
     #[inline]
-    fn ask(&self, counters: &Counters, (window, salt): (Window, u128), terms: Terms) -> Ask {
-        Ask {
+    fn slot_request(&self, counters: &Counters, (window, salt): (Window, u128), quota: Quota) -> RowRequest {
+        RowRequest {
             fingerprint: self.key(counters, window).0 ^ salt,
             hits: self.charge.hits,
-            limit: terms.room,
-            mode: terms.mode,
-            lead: self.lead,
+            limit: quota.count_max,
+            mode: quota.mode,
+            scope: self.scope,
         }
     }
 
     /// What is known to be counted of the client in the window before `window`: nothing once it was reset in this one.
     #[inline(never)]
-    pub(crate) fn previous(&self, counters: &Counters, window: Window, mode: SyncMode) -> Usage {
+    pub(crate) fn previous_usage(&self, counters: &Counters, window: Window, mode: SyncMode) -> WindowUsage {
         let entry = self.entry;
         if counters.resets(entry.id, window, self.charge.key) > 0 {
-            return Usage::default();
+            return WindowUsage::default();
         }
         let key = self.client_key(counters, entry.period.window_before(window));
         entry.previous(counters, window, key, mode)
@@ -349,19 +349,19 @@ impl Step<'_> {
 
     /// Records the time of a hit that was counted in `slot`, if the window slides or has holds.
     #[inline]
-    pub(crate) fn note_hit(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
-        if self.entry.adjusts {
-            counters.note_hit(slot, window, now);
+    pub(crate) fn record_hit(&self, counters: &Counters, slot: u32, window: Window, now: UnixMillis) {
+        if self.entry.is_adjusted {
+            counters.record_hit(slot, window, now);
         }
     }
 
     /// Returns the row that it counts in at `now`, creating it if necessary.
-    pub(crate) fn row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
+    pub(crate) fn find_or_insert_row(&self, counters: &Counters, now: UnixMillis) -> Option<RowRef> {
         let group = self.entry.group_at(counters, now);
         let group = group.as_ref()?;
-        if self.entry.varies {
+        if self.entry.varies_by_key {
             // The gossip thread reads the client's limit from the row.
-            self.terms_for(Purpose::Count, counters, group.window, None, now);
+            self.quota_for(Access::Count, counters, group.window, None, now);
         }
         counters.row_for(group, group.fingerprint(self.key(counters, group.window)), now)
     }
@@ -370,7 +370,7 @@ impl Step<'_> {
     #[inline]
     pub(crate) fn key(&self, counters: &Counters, window: Window) -> KeyHash {
         let key = self.client_key(counters, window);
-        if !self.entry.holds {
+        if !self.entry.has_holds {
             return key;
         }
         let rule = self.entry.counted_id();
@@ -396,56 +396,56 @@ impl Step<'_> {
     }
 
     /// What is shown of a window that this request alone is known to count in.
-    pub(crate) fn uncounted(&self, window: Window, terms: Terms, now: UnixMillis) -> WindowState {
-        let remaining = terms
-            .room
-            .min(terms.limit)
+    pub(crate) fn uncounted_state(&self, window: Window, quota: Quota, now: UnixMillis) -> WindowState {
+        let remaining = quota
+            .count_max
+            .min(quota.limit)
             .saturating_sub(self.charge.hits.get().into());
-        self.state(window, terms.limit, remaining, now)
+        self.state(window, quota.limit, remaining, now)
     }
 
     /// Whether hits on top of `counts` would pass the limit, as far as is known.
     #[inline]
-    pub(crate) fn passes_limit(&self, counts: Counts, terms: Terms) -> bool {
-        counts.total().saturating_add(self.charge.hits.get().into()) > terms.room
+    pub(crate) fn exceeds_limit(&self, counts: Counts, quota: Quota) -> bool {
+        counts.total().saturating_add(self.charge.hits.get().into()) > quota.count_max
     }
 
     #[inline]
-    fn answer(&self, slot: u32, offer: Offer, (window, terms): (Window, Terms), created: bool) -> Answer {
+    fn to_result(&self, slot: u32, offer: AdmitResult, (window, quota): (Window, Quota), created: bool) -> CheckResult {
         match offer {
-            Offer::Taken(counts) => Answer::Taken {
+            AdmitResult::Admitted(counts) => CheckResult::Taken {
                 slot,
                 counts,
                 window,
-                terms,
+                quota,
                 created,
             },
-            Offer::Refused(counts) => Answer::Refused {
+            AdmitResult::Rejected(counts) => CheckResult::Rejected {
                 window,
-                terms,
+                quota,
                 created,
-                is_reached: terms.mode != SyncMode::Bounded || self.passes_limit(counts, terms),
+                is_limit_reached: quota.mode != SyncMode::Bounded || self.exceeds_limit(counts, quota),
             },
-            Offer::Ahead => Answer::Refused {
+            AdmitResult::NeedsLease => CheckResult::Rejected {
                 window,
-                terms,
+                quota,
                 created,
-                is_reached: false,
+                is_limit_reached: false,
             },
-            Offer::Contended | Offer::Gone => Answer::Contended,
+            AdmitResult::Contended | AdmitResult::Gone => CheckResult::Contended,
         }
     }
 }
 
-impl Terms {
+impl Quota {
     /// What is left beside `counts`.
     #[inline]
     pub(crate) fn remaining(self, counts: Counts) -> u64 {
-        self.room.saturating_sub(counts.total())
+        self.count_max.saturating_sub(counts.total())
     }
 
     /// The counts that the limit applies to.
-    pub(crate) fn seen(self, counts: Counts) -> Counts {
+    pub(crate) fn effective_counts(self, counts: Counts) -> Counts {
         match self.mode {
             SyncMode::Local => Counts { peers: 0, ..counts },
             SyncMode::Gossip => counts.with_reported(),

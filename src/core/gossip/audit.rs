@@ -20,13 +20,13 @@ const WORST_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// What is known of windows that are over.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct AuditReading {
+pub struct AuditReport {
     /// The newest window of each rule and period that was judged, for as long as no later one could have been.
     pub windows: Vec<WindowAudit>,
     /// What all windows since the node started came to.
     pub totals: Vec<ExcessTotal>,
     /// The keys that went furthest over their limit within the last hour, worst first; each once, in its worst window.
-    pub worst: Vec<Excess>,
+    pub worst: Vec<KeyExcess>,
 }
 
 /// One window of one rule, over all keys.
@@ -65,7 +65,7 @@ pub struct ExcessTotal {
 
 /// A key that was over its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Excess {
+pub struct KeyExcess {
     /// The rule and period.
     pub rule: RuleId,
     /// Whose count it is.
@@ -84,19 +84,19 @@ pub struct Excess {
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     /// Each with the time at which the next one is over.
-    judged: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
+    latest: BTreeMap<RuleId, (UnixMillis, WindowAudit)>,
     /// Since the node started, for the current rules.
     totals: BTreeMap<(RuleId, SyncMode), u64>,
-    worst: Vec<Excess>,
+    worst: Vec<KeyExcess>,
     is_changed: bool,
     /// When the first of these is to be forgotten.
     stale_at: Option<UnixMillis>,
-    reading: Arc<AuditReading>,
+    report: Arc<AuditReport>,
 }
 
 impl Audit {
     /// Judges one row by what decided its window.
-    pub(crate) fn judge(&mut self, row: &RowView, Policy { limit, mode }: Policy) {
+    pub(crate) fn audit_row(&mut self, row: &RowView, Policy { limit, mode }: Policy) {
         let (admitted, window) = (row.total(), row.key.window);
         let empty = WindowAudit {
             rule: row.key.rule,
@@ -109,15 +109,15 @@ impl Audit {
             excess: 0,
             most: 0,
         };
-        let next_over = row.until.plus(window.end.since(window.start));
-        let judged = self.judged.entry(row.key.rule).or_insert((next_over, empty));
-        if judged.1.window.start < window.start {
-            *judged = (next_over, empty);
+        let next_end = row.until.plus(window.end.since(window.start));
+        let latest = self.latest.entry(row.key.rule).or_insert((next_end, empty));
+        if latest.1.window.start < window.start {
+            *latest = (next_end, empty);
         }
         let excess = admitted.saturating_sub(limit);
         let total = self.totals.entry((row.key.rule, mode)).or_default();
         *total = total.saturating_add(excess);
-        let audit = &mut judged.1;
+        let audit = &mut latest.1;
         // What comes after the next window has begun to be judged counts in the sum alone.
         if audit.window == window {
             audit.keys += 1;
@@ -127,7 +127,7 @@ impl Audit {
             audit.most = audit.most.max(admitted);
         }
         if excess > 0 {
-            self.note(Excess {
+            self.record_excess(KeyExcess {
                 rule: row.key.rule,
                 key: row.key.key,
                 window,
@@ -139,26 +139,26 @@ impl Audit {
         self.is_changed = true;
     }
 
-    fn note(&mut self, excess: Excess) {
-        self.forget_old(excess.window.end);
-        let is_same = |other: &Excess| (other.rule, other.key) == (excess.rule, excess.key);
-        if let Some(place) = self.worst.iter().position(is_same) {
-            if self.worst[place].permille() > excess.permille() {
+    fn record_excess(&mut self, excess: KeyExcess) {
+        self.drop_expired(excess.window.end);
+        let is_same = |other: &KeyExcess| (other.rule, other.key) == (excess.rule, excess.key);
+        if let Some(index) = self.worst.iter().position(is_same) {
+            if self.worst[index].permille() > excess.permille() {
                 return;
             }
-            self.worst.remove(place);
+            self.worst.remove(index);
         }
-        let place = self
+        let index = self
             .worst
             .partition_point(|other| other.permille() >= excess.permille());
-        if place < WORST_MAX {
-            self.worst.insert(place, excess);
+        if index < WORST_MAX {
+            self.worst.insert(index, excess);
             self.worst.truncate(WORST_MAX);
         }
     }
 
-    fn forget_old(&mut self, now: UnixMillis) {
-        self.worst.retain(|excess| excess.forgotten_at() > now);
+    fn drop_expired(&mut self, now: UnixMillis) {
+        self.worst.retain(|excess| excess.expires_at() > now);
     }
 
     /// Drops the totals of removed rules. Only judged rows add totals, so it does nothing without any.
@@ -170,19 +170,19 @@ impl Audit {
 
     /// Every row that ceased to matter by `ended_by` was judged: what the windows came to may be read. Of a rule that
     /// nobody meets any more, nothing is left to be read but its totals.
-    pub(crate) fn conclude(&mut self, ended_by: UnixMillis) {
+    pub(crate) fn update_report(&mut self, ended_by: UnixMillis) {
         let is_stale = self.stale_at.is_some_and(|at| at <= ended_by);
         if !std::mem::take(&mut self.is_changed) && !is_stale {
             return;
         }
-        self.forget_old(ended_by);
-        self.judged.retain(|_, (next_over, _)| *next_over > ended_by);
-        let stale = self.judged.values().map(|(next_over, _)| *next_over);
-        self.stale_at = stale.chain(self.worst.iter().map(Excess::forgotten_at)).min();
-        let mut windows: Vec<_> = self.judged.values().map(|(_, audit)| *audit).collect();
+        self.drop_expired(ended_by);
+        self.latest.retain(|_, (next_end, _)| *next_end > ended_by);
+        let stale = self.latest.values().map(|(next_end, _)| *next_end);
+        self.stale_at = stale.chain(self.worst.iter().map(KeyExcess::expires_at)).min();
+        let mut windows: Vec<_> = self.latest.values().map(|(_, audit)| *audit).collect();
         windows.sort_by_key(|audit| (Reverse(audit.window.end), audit.rule));
         let totals = self.totals.iter();
-        self.reading = Arc::new(AuditReading {
+        self.report = Arc::new(AuditReport {
             windows,
             totals: totals
                 .map(|(&(rule, mode), &excess)| ExcessTotal { rule, mode, excess })
@@ -192,18 +192,18 @@ impl Audit {
     }
 
     /// What is known of windows that are over.
-    pub(crate) fn reading(&self) -> &Arc<AuditReading> {
-        &self.reading
+    pub(crate) fn report(&self) -> &Arc<AuditReport> {
+        &self.report
     }
 }
 
-impl Excess {
+impl KeyExcess {
     /// How much was admitted, in thousandths of the limit.
     fn permille(&self) -> u128 {
         u128::from(self.admitted) * 1_000 / u128::from(self.limit.max(1))
     }
 
-    fn forgotten_at(&self) -> UnixMillis {
+    fn expires_at(&self) -> UnixMillis {
         self.window.end.plus(WORST_AGE_MAX)
     }
 }
@@ -212,7 +212,7 @@ impl Excess {
 mod tests {
     use std::net::SocketAddr;
 
-    use weir_rules::{Hits, Now, RowKey, Rule, Significance};
+    use weir_rules::{Hits, Now, RowKey, Rule, SendThresholds};
 
     use super::super::ReplicationConfig;
     use super::*;
@@ -255,11 +255,11 @@ mod tests {
     #[test]
     fn a_window_is_told_of_once_all_its_rows_were_judged_and_the_next_one_replaces_it() {
         let mut audit = Audit::default();
-        audit.judge(&row(1, 10, 5, 10), LOCAL);
-        audit.judge(&row(2, 10, 1, 1), LOCAL);
-        assert_eq!(**audit.reading(), AuditReading::default(), "not yet concluded");
-        audit.conclude(UnixMillis(20));
-        let [window] = audit.reading().windows[..] else {
+        audit.audit_row(&row(1, 10, 5, 10), LOCAL);
+        audit.audit_row(&row(2, 10, 1, 1), LOCAL);
+        assert_eq!(**audit.report(), AuditReport::default(), "not yet concluded");
+        audit.update_report(UnixMillis(20));
+        let [window] = audit.report().windows[..] else {
             panic!("one window")
         };
         let seen = (
@@ -271,65 +271,65 @@ mod tests {
         );
         assert_eq!(seen, (2, 1, 17, 10, 15));
 
-        audit.judge(&row(1, 20, 5, 1), GOSSIP);
+        audit.audit_row(&row(1, 20, 5, 1), GOSSIP);
         // A straggler of the former window is in the sum, and in no window.
-        audit.judge(&row(3, 10, 5, 2), LOCAL);
-        audit.conclude(UnixMillis(30));
-        let reading = audit.reading();
-        let [window] = reading.windows[..] else {
+        audit.audit_row(&row(3, 10, 5, 2), LOCAL);
+        audit.update_report(UnixMillis(30));
+        let report = audit.report();
+        let [window] = report.windows[..] else {
             panic!("one window")
         };
         assert_eq!(
             (window.keys, window.excess, window.mode),
             (1, 1, SyncMode::Gossip)
         );
-        let totals: Vec<_> = reading.totals.iter().map(|one| (one.mode, one.excess)).collect();
+        let totals: Vec<_> = report.totals.iter().map(|one| (one.mode, one.excess)).collect();
         assert_eq!(totals, [(SyncMode::Local, 12), (SyncMode::Gossip, 1)]);
     }
 
     #[test]
     fn a_rule_that_nobody_meets_any_more_leaves_only_its_totals() {
         let mut audit = Audit::default();
-        audit.judge(&row(1, 10, 9, 0), GOSSIP);
-        audit.conclude(UnixMillis(20));
-        audit.conclude(UnixMillis(29));
-        assert_eq!(audit.reading().windows.len(), 1, "the next one is not over");
-        audit.conclude(UnixMillis(30));
+        audit.audit_row(&row(1, 10, 9, 0), GOSSIP);
+        audit.update_report(UnixMillis(20));
+        audit.update_report(UnixMillis(29));
+        assert_eq!(audit.report().windows.len(), 1, "the next one is not over");
+        audit.update_report(UnixMillis(30));
         assert_eq!(
-            (audit.reading().windows.len(), audit.reading().worst.len()),
+            (audit.report().windows.len(), audit.report().worst.len()),
             (0, 1)
         );
-        audit.conclude(UnixMillis(20).plus(WORST_AGE_MAX));
-        assert_eq!(audit.reading().worst, []);
-        assert_eq!(audit.reading().totals[0].excess, 4);
+        audit.update_report(UnixMillis(20).plus(WORST_AGE_MAX));
+        assert_eq!(audit.report().worst, []);
+        assert_eq!(audit.report().totals[0].excess, 4);
     }
 
     #[test]
     fn the_worst_keys_are_few_and_recent_and_each_is_named_once() {
         let mut audit = Audit::default();
         for key in 0..1_000 {
-            audit.judge(&row(key, 10, 6 + u64::try_from(key).unwrap() % 500, 0), LOCAL);
+            audit.audit_row(&row(key, 10, 6 + u64::try_from(key).unwrap() % 500, 0), LOCAL);
         }
-        audit.conclude(UnixMillis(20));
-        let worst = &audit.reading().worst;
+        audit.update_report(UnixMillis(20));
+        let worst = &audit.report().worst;
         assert_eq!(
             (worst.len(), worst[0].admitted, worst[1].admitted),
             (WORST_MAX, 505, 505)
         );
         // The same one over and over hides nobody: its worst window stands for all of them.
         for (window, admitted) in (2..100).zip([600, 700, 650].into_iter().cycle()) {
-            audit.judge(&row(1, window * 10, admitted, 0), LOCAL);
+            audit.audit_row(&row(1, window * 10, admitted, 0), LOCAL);
         }
-        audit.conclude(UnixMillis(1_000));
-        let worst = &audit.reading().worst;
+        audit.update_report(UnixMillis(1_000));
+        let worst = &audit.report().worst;
         let admitted: Vec<_> = worst.iter().map(|excess| excess.admitted).collect();
         assert_eq!(
             (worst.len(), &admitted[..3], worst[0].key),
             (WORST_MAX, &[700, 505, 505][..], KeyHash(1))
         );
-        audit.judge(&row(1, 4_000_000, 6, 0), LOCAL);
-        audit.conclude(UnixMillis(4_000_010));
-        let worst = &audit.reading().worst;
+        audit.audit_row(&row(1, 4_000_000, 6, 0), LOCAL);
+        audit.update_report(UnixMillis(4_000_010));
+        let worst = &audit.report().worst;
         assert_eq!(
             (worst.len(), worst[0].admitted),
             (1, 6),
@@ -339,13 +339,13 @@ mod tests {
 
     /// What is said of a window of `20/5s` in which this node admitted 20 hits in `mode`, and its peers as many, where
     /// `change` is made so many seconds after its start.
-    fn judged_after(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReading {
+    fn audit_after(mode: SyncMode, seconds: u64, change: impl FnOnce(&Limiter)) -> AuditReport {
         let now = |seconds| Now {
             monotonic: Duration::from_secs(seconds),
             wall: UnixMillis(1_800_000_000_000).plus(Duration::from_secs(seconds)),
         };
         let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
-        let limiter = Limiter::new(vec![rule], mode, Significance::default(), 1_024);
+        let limiter = Limiter::new(vec![rule], mode, SendThresholds::default(), 1_024);
         let counters = Arc::clone(limiter.counters());
         counters.audit_local();
         let me = ReplicaId {
@@ -369,7 +369,7 @@ mod tests {
                 change(&limiter);
             }
         }
-        AuditReading::clone(core.audit())
+        AuditReport::clone(core.audit())
     }
 
     #[test]
@@ -382,26 +382,26 @@ mod tests {
                 limiter.set_rules(vec![rule], UnixMillis(0));
             }
         };
-        let seen = |reading: &AuditReading| {
-            let window = reading.windows[0];
+        let seen = |report: &AuditReport| {
+            let window = report.windows[0];
             (window.mode, window.limit, window.excess)
         };
         // After its end nothing of it changes, be it stricter or looser.
-        assert_eq!(seen(&judged_after(Local, 6, set(Gossip))), (Local, 20, 20));
-        assert_eq!(seen(&judged_after(Gossip, 6, set(Local))), (Gossip, 20, 20));
-        assert_eq!(seen(&judged_after(Gossip, 6, limit("5/5s"))), (Gossip, 20, 20));
-        assert_eq!(seen(&judged_after(Gossip, 6, limit("50/5s"))), (Gossip, 20, 20));
+        assert_eq!(seen(&audit_after(Local, 6, set(Gossip))), (Local, 20, 20));
+        assert_eq!(seen(&audit_after(Gossip, 6, set(Local))), (Gossip, 20, 20));
+        assert_eq!(seen(&audit_after(Gossip, 6, limit("5/5s"))), (Gossip, 20, 20));
+        assert_eq!(seen(&audit_after(Gossip, 6, limit("50/5s"))), (Gossip, 20, 20));
         // While it lasts, the looser one counts.
-        assert_eq!(seen(&judged_after(Local, 2, set(Gossip))), (Local, 20, 20));
-        assert_eq!(seen(&judged_after(Gossip, 2, limit("5/5s"))), (Gossip, 20, 20));
-        assert_eq!(seen(&judged_after(Gossip, 2, limit("50/5s"))), (Gossip, 50, 0));
-        let totals = judged_after(Local, 2, set(Gossip)).totals;
+        assert_eq!(seen(&audit_after(Local, 2, set(Gossip))), (Local, 20, 20));
+        assert_eq!(seen(&audit_after(Gossip, 2, limit("5/5s"))), (Gossip, 20, 20));
+        assert_eq!(seen(&audit_after(Gossip, 2, limit("50/5s"))), (Gossip, 50, 0));
+        let totals = audit_after(Local, 2, set(Gossip)).totals;
         assert_eq!((totals.len(), totals[0].mode), (1, Local));
     }
 
     /// Two nodes of which each admits the whole limit while they are cut apart, and how far over it the first says that the
     /// window was when they meet again so many tenths of a second after its end.
-    fn excess_told(after: u64) -> u64 {
+    fn reported_excess(after: u64) -> u64 {
         let now = |tenths| Now {
             monotonic: Duration::from_millis(100 * tenths),
             wall: UnixMillis(1_800_000_000_000 + 100 * tenths),
@@ -413,7 +413,7 @@ mod tests {
         let address = |node: usize| SocketAddr::from(([127, 0, 0, 1], 7_000 + u16::try_from(node).unwrap()));
         let limiters = [(); 2].map(|()| {
             let rule = Rule::new("r", ["20/5s".parse().unwrap()]);
-            Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1_024)
+            Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1_024)
         });
         let mut cores = [0, 1].map(|node| {
             let counters = Arc::clone(limiters[node].counters());
@@ -463,7 +463,7 @@ mod tests {
 
     #[test]
     fn nodes_that_were_cut_apart_know_what_a_window_came_to_when_they_meet_soon_after_it() {
-        assert_eq!([1, 15, 50].map(excess_told), [20; 3]);
-        assert_eq!(excess_told(200), 0, "nobody holds its counts any more");
+        assert_eq!([1, 15, 50].map(reported_excess), [20; 3]);
+        assert_eq!(reported_excess(200), 0, "nobody holds its counts any more");
     }
 }

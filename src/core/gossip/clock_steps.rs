@@ -9,7 +9,7 @@ use weir_rules::{Now, UnixMillis, Window};
 const STEP_MIN: Duration = Duration::from_secs(1);
 
 /// So long after a step, what the wall clock passed over is kept: whoever sets a clock wrong notices, and sets it right.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const STEP_RETENTION: Duration = Duration::from_secs(600);
 
 /// Something about time that an operator should know of. Each is told once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,100 +28,100 @@ pub enum TimeNotice {
 
 /// What is to be done now.
 #[derive(Debug, Default)]
-pub(crate) struct Turn {
+pub(crate) struct ClockUpdate {
     pub(crate) notices: Vec<TimeNotice>,
     /// The wall clock may be ahead, and be set back to these windows: rows of those that end within are to be kept, although
     /// they are over. `None` inside: no longer.
-    pub(crate) skipped: Option<Option<Window>>,
+    pub(crate) retained_range: Option<Option<Window>>,
 }
 
 /// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct TimeWatch {
+pub(crate) struct ClockMonitor {
     last: Option<Now>,
-    skipped: Option<Skipped>,
+    forward_step: Option<ForwardStep>,
     /// When rows of windows that have not begun are let go, after the clock was set back.
-    lets_go_at: Option<Duration>,
+    purge_at: Option<Duration>,
     /// The slot to go on at while they are.
-    lets_go_from: Option<u32>,
+    purge_cursor: Option<u32>,
 }
 
 /// The wall clock was set ahead.
 #[derive(Clone, Copy, Debug)]
-struct Skipped {
+struct ForwardStep {
     /// What it showed before.
     from: UnixMillis,
     /// By how much in all.
-    by: Duration,
+    size: Duration,
     /// Until when it may be set right.
     until: Duration,
     /// From when on rows are kept, as that was last told.
-    told: UnixMillis,
+    reported_from: UnixMillis,
 }
 
-impl Skipped {
+impl ForwardStep {
     /// From when on windows may come again at `wall`, had the clock to be set right now.
-    fn may_return_from(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
-        self.from.max(wall.minus(self.by + 2 * grace))
+    fn retain_from(&self, wall: UnixMillis, grace: Duration) -> UnixMillis {
+        self.from.max(wall.minus(self.size + 2 * grace))
     }
 }
 
-impl TimeWatch {
+impl ClockMonitor {
     /// Compares the clocks, once in every turn of the gossip thread. Rows outlive their windows by `grace`.
-    pub(crate) fn turn(&mut self, grace: Duration, now: Now) -> Turn {
-        let mut turn = Turn::default();
+    pub(crate) fn poll(&mut self, grace: Duration, now: Now) -> ClockUpdate {
+        let mut update = ClockUpdate::default();
         let last = self.last.replace(now).unwrap_or(now);
-        self.note_step(last, grace, now, &mut turn);
+        self.detect_step(last, grace, now, &mut update);
         if self
-            .skipped
-            .take_if(|skipped| skipped.until <= now.monotonic)
+            .forward_step
+            .take_if(|step| step.until <= now.monotonic)
             .is_some()
         {
-            turn.skipped = Some(None);
+            update.retained_range = Some(None);
         }
-        if let Some(skipped) = &mut self.skipped {
-            let start = skipped.may_return_from(now.wall, grace);
-            if start >= skipped.told.plus(STEP_MIN) || start < skipped.told {
-                skipped.told = start;
+        if let Some(step) = &mut self.forward_step {
+            let start = step.retain_from(now.wall, grace);
+            if start >= step.reported_from.plus(STEP_MIN) || start < step.reported_from {
+                step.reported_from = start;
                 let end = UnixMillis(u64::MAX);
-                turn.skipped = Some(Some(Window { start, end }));
+                update.retained_range = Some(Some(Window { start, end }));
             }
         }
-        turn
+        update
     }
 
-    fn note_step(&mut self, last: Now, grace: Duration, now: Now, turn: &mut Turn) {
+    fn detect_step(&mut self, last: Now, grace: Duration, now: Now, update: &mut ClockUpdate) {
         let expected = last.wall.plus(now.monotonic.saturating_sub(last.monotonic));
         let (ahead, back) = (now.wall.since(expected), expected.since(now.wall));
         if ahead >= STEP_MIN {
-            turn.notices.push(TimeNotice::SetAhead(ahead));
-            let before = self.skipped;
+            update.notices.push(TimeNotice::SetAhead(ahead));
+            let before = self.forward_step;
             let from = last.wall.minus(grace);
-            self.skipped = Some(Skipped {
+            self.forward_step = Some(ForwardStep {
                 from: before.map_or(from, |before| before.from.min(from)),
-                by: ahead + before.map_or(Duration::ZERO, |before| before.by),
-                until: now.monotonic + REMEMBERED,
-                told: UnixMillis(u64::MAX),
+                size: ahead + before.map_or(Duration::ZERO, |before| before.size),
+                until: now.monotonic + STEP_RETENTION,
+                reported_from: UnixMillis(u64::MAX),
             });
         } else if back >= STEP_MIN {
-            turn.notices.push(TimeNotice::SetBack(back));
-            self.lets_go_at = Some(now.monotonic + REMEMBERED);
-            self.lets_go_from = None;
+            update.notices.push(TimeNotice::SetBack(back));
+            self.purge_at = Some(now.monotonic + STEP_RETENTION);
+            self.purge_cursor = None;
         }
     }
 
     /// The slot from which on rows of windows that have not begun are to be let go now, if any are: those that were
     /// counted before the clock was set back.
-    pub(crate) fn lets_go_from(&mut self, now: Duration) -> Option<u32> {
-        if self.lets_go_at.take_if(|at| *at <= now).is_some() {
-            self.lets_go_from = Some(0);
+    pub(crate) fn purge_cursor(&mut self, now: Duration) -> Option<u32> {
+        if self.purge_at.take_if(|at| *at <= now).is_some() {
+            self.purge_cursor = Some(0);
         }
-        self.lets_go_from
+        self.purge_cursor
     }
 
     /// Notes where to go on; `None` at the end.
-    pub(crate) fn let_go_to(&mut self, next: Option<u32>) {
-        self.lets_go_from = next;
+    pub(crate) fn set_purge_cursor(&mut self, next: Option<u32>) {
+        self.purge_cursor = next;
     }
 }
 
@@ -141,10 +141,10 @@ mod tests {
 
     #[test]
     fn rows_are_kept_as_long_as_a_clock_that_was_set_ahead_may_bring_their_windows_back() {
-        let mut watch = TimeWatch::default();
+        let mut watch = ClockMonitor::default();
         let mut kept_from = |monotonic: u64, wall: u64| {
-            let turn = watch.turn(GRACE, now(monotonic, wall));
-            turn.skipped.map(|kept| kept.map(|kept| kept.start.0 - NOON))
+            let update = watch.poll(GRACE, now(monotonic, wall));
+            update.retained_range.map(|kept| kept.map(|kept| kept.start.0 - NOON))
         };
         assert_eq!(kept_from(10_000, 10_000), None);
         assert_eq!(kept_from(10_100, 17_100), Some(Some(8_000)));
@@ -158,10 +158,10 @@ mod tests {
 
     #[test]
     fn each_step_of_the_wall_clock_is_told_once_with_its_size() {
-        let mut watch = TimeWatch::default();
+        let mut watch = ClockMonitor::default();
         let mut steps = |at: &[(u64, u64)]| {
-            let turn = |(monotonic, wall): &(u64, u64)| watch.turn(GRACE, now(*monotonic, *wall)).notices;
-            at.iter().flat_map(turn).collect::<Vec<_>>()
+            let update = |(monotonic, wall): &(u64, u64)| watch.poll(GRACE, now(*monotonic, *wall)).notices;
+            at.iter().flat_map(update).collect::<Vec<_>>()
         };
         let hour = 3_600_000;
         assert_eq!(steps(&[(0, hour), (100, hour + 1_099), (200, hour + 1_199)]), []);

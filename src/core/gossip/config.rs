@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use weir_rules::Significance;
+use weir_rules::SendThresholds;
 
 /// What an operator may tune. Every default says why.
 #[derive(Clone, Debug, PartialEq)]
@@ -14,7 +14,7 @@ pub struct ReplicationConfig {
     /// overlay network without IP fragments.
     pub frame_bytes_max: usize,
     /// When a change is due, and when it is held back.
-    pub significance: Significance,
+    pub significance: SendThresholds,
     /// The divisor of significance is at least this, so that the first of many nodes to start does not
     /// take itself for the only one.
     pub min_replicas: u32,
@@ -45,7 +45,7 @@ impl Default for ReplicationConfig {
         Self {
             tick: Duration::from_millis(100),
             frame_bytes_max: 1_140,
-            significance: Significance::default(),
+            significance: SendThresholds::default(),
             min_replicas: 1,
             max_clock_skew: Duration::from_secs(10),
             grace: Duration::from_secs(10),

@@ -10,31 +10,31 @@ use crate::table::RowRef;
 /// The counts of peers that arrived in a confirmation request and have not yet appeared in their logs.
 #[derive(Debug, Default)]
 pub(crate) struct Confirmations {
-    told: BTreeSet<(RowRef, OriginIndex)>,
+    unlogged: BTreeSet<(RowRef, OriginIndex)>,
 }
 
 impl Confirmations {
     /// The row is gone.
     pub(crate) fn drop_row(&mut self, row: RowRef) {
-        if !self.told.is_empty() {
+        if !self.unlogged.is_empty() {
             let of_row = (row, OriginIndex(0))..=(row, OriginIndex(u16::MAX));
-            self.told.extract_if(of_row, |_| true).for_each(drop);
+            self.unlogged.extract_if(of_row, |_| true).for_each(drop);
         }
     }
 
     /// A confirmation raised the count that `peer` has in `row`.
-    pub(crate) fn note_told(&mut self, peer: OriginIndex, row: RowRef) {
-        self.told.insert((row, peer));
+    pub(crate) fn record_unlogged(&mut self, peer: OriginIndex, row: RowRef) {
+        self.unlogged.insert((row, peer));
     }
 
     /// A log has shown the count that `subject` has in `row`. Returns whether it was known by a confirmation alone.
-    pub(crate) fn note_logged(&mut self, subject: OriginIndex, row: RowRef) -> bool {
-        !self.told.is_empty() && self.told.remove(&(row, subject))
+    pub(crate) fn record_logged(&mut self, subject: OriginIndex, row: RowRef) -> bool {
+        !self.unlogged.is_empty() && self.unlogged.remove(&(row, subject))
     }
 
     /// `peer` is gone: what it counted of these rows is in no log that anybody goes on with.
-    pub(crate) fn take_told(&mut self, peer: OriginIndex) -> Vec<RowRef> {
+    pub(crate) fn take_unlogged(&mut self, peer: OriginIndex) -> Vec<RowRef> {
         let gone = |(_, of): &(RowRef, OriginIndex)| *of == peer;
-        self.told.extract_if(.., gone).map(|(row, _)| row).collect()
+        self.unlogged.extract_if(.., gone).map(|(row, _)| row).collect()
     }
 }

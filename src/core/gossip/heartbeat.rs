@@ -10,34 +10,34 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 /// A heartbeat is valid for this long: less than the time after which a peer writes off this node's leases.
-pub(crate) const STALL: Duration = Duration::from_millis(180);
+pub(crate) const STALL_THRESHOLD: Duration = Duration::from_millis(180);
 
 /// The longest time between two turns of the gossip thread: just above the default tick.
 pub(crate) const BEAT_INTERVAL: Duration = Duration::from_millis(110);
 
 /// See the module.
 #[derive(Debug)]
-pub struct Pulse {
-    good_until: AtomicU64,
+pub struct Heartbeat {
+    valid_until: AtomicU64,
     resumed_at: AtomicU64,
 }
 
 /// Without a gossip thread, requests never wait.
-impl Default for Pulse {
+impl Default for Heartbeat {
     fn default() -> Self {
         Self {
-            good_until: AtomicU64::new(u64::MAX),
+            valid_until: AtomicU64::new(u64::MAX),
             resumed_at: AtomicU64::new(0),
         }
     }
 }
 
-impl Pulse {
+impl Heartbeat {
     /// Returns whether a request may be decided at `now` by the known counts and leases.
     #[inline]
     #[must_use]
     pub fn is_good(&self, now: UnixMillis) -> bool {
-        now.0 <= self.good_until.load(Acquire)
+        now.0 <= self.valid_until.load(Acquire)
     }
 
     /// Returns the end of the last stall.
@@ -50,12 +50,12 @@ impl Pulse {
         if !self.is_good(now) {
             self.resumed_at.store(now.0, Relaxed);
         }
-        self.good_until.store(now.plus(STALL).0, Release);
+        self.valid_until.store(now.plus(STALL_THRESHOLD).0, Release);
     }
 
     /// This node has no peers, until the next beat.
-    pub(crate) fn rest(&self) {
-        self.good_until.store(u64::MAX, Release);
+    pub(crate) fn suspend(&self) {
+        self.valid_until.store(u64::MAX, Release);
     }
 }
 
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn a_heartbeat_expires_unless_the_node_has_no_peers() {
-        let pulse = Pulse::default();
+        let pulse = Heartbeat::default();
         let at = |ms: u64| UnixMillis(1_000_000 + ms);
         assert!(pulse.is_good(at(0)));
         pulse.beat(at(0));
@@ -73,7 +73,7 @@ mod tests {
         pulse.beat(at(400));
         pulse.beat(at(500));
         assert_eq!(pulse.resumed_at(), at(400));
-        pulse.rest();
+        pulse.suspend();
         assert!(pulse.is_good(at(900)));
     }
 }

@@ -31,13 +31,13 @@ pub(crate) mod send;
 mod snapshot;
 mod status;
 
-pub use self::audit::{AuditReading, Excess, ExcessTotal, WindowAudit};
+pub use self::audit::{AuditReport, KeyExcess, ExcessTotal, WindowAudit};
 pub use self::codec::FrameError;
 pub use self::config::ReplicationConfig;
-pub use self::status::{Claim, Kept, PeerStatus, ReplicationStats};
+pub use self::status::{LogClaim, StateSizes, PeerStatus, ReplicationStats};
 pub use clock_steps::TimeNotice;
-pub use heartbeat::Pulse;
+pub use heartbeat::Heartbeat;
 pub use replication::Replication;
 pub use send::outbox::Transmit;
-pub use snapshot::sort_kept;
+pub use snapshot::sort_snapshot;
 pub use weir_rules::{LinkHealth, LinkState};

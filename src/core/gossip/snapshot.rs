@@ -11,7 +11,7 @@ use weir_rules::{RuleId, UnixMillis};
 
 use super::codec::DeltaRow;
 use super::log::version_log::OriginIndex;
-use super::status::Parts;
+use super::status::StateView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
@@ -19,60 +19,60 @@ use crate::table::RowRef;
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 
 /// Restored rows told at each tick: at the default tick 20,000 a second, a megabyte a second to each peer.
-const TOLD_MAX: usize = 2_000;
+const ADOPTED_PER_TICK: usize = 2_000;
 
 /// See [`super::replication::Replication::kept_rows`].
-pub(crate) fn kept_rows(
-    parts: Parts<'_>,
+pub(crate) fn export_rows(
+    parts: StateView<'_>,
     from: u32,
     slots: u32,
-    length: Duration,
+    min_length: Duration,
     now: UnixMillis,
 ) -> (Vec<DeltaRow>, Option<u32>) {
-    let mut kept = Vec::new();
+    let mut rows = Vec::new();
     let next = parts.counters.for_live_in(from, slots, |row, view| {
         let window = view.key.window;
-        let is_short = Duration::from_millis(window.end.0 - window.start.0) < length;
+        let is_short = Duration::from_millis(window.end.0 - window.start.0) < min_length;
         // The rows of a client that was reset are found through its resets.
         let is_reported = || parts.counters.is_reported(view.key.rule) || view.key.rule == RuleId::RESETS;
         if view.until <= now || is_short && !(view.until > window.end && is_reported()) {
             return;
         }
-        let is_untold = !view.replicated && view.published == 0;
+        let is_unsent = !view.replicated && view.published == 0;
         for (subject, count) in parts.counts(row) {
-            let is_own = subject == *parts.origins.me();
+            let is_local = subject == *parts.origins.me();
             let index = parts.origins.index_of(&subject);
-            kept.push(DeltaRow {
+            rows.push(DeltaRow {
                 version: 0,
-                subject: (!(is_own && is_untold)).then_some(subject),
+                subject: (!(is_local && is_unsent)).then_some(subject),
                 key: view.key,
                 count,
                 grants: index.map_or_else(Vec::new, |index| parts.transfers.grants_of(row, index)),
             });
         }
     });
-    (kept, next)
+    (rows, next)
 }
 
 /// Rows of a former life that no peer has told of in this one, with the counts that were restored.
 #[derive(Debug, Default)]
-pub(crate) struct Restored {
+pub(crate) struct RestoredRows {
     counts: HashMap<(RowRef, OriginIndex), u64>,
 }
 
-impl Restored {
+impl RestoredRows {
     /// Whether everything was told, or nothing was restored.
     pub(crate) fn is_empty(&self) -> bool {
         self.counts.is_empty()
     }
 
     /// `count` of `subject` was restored, and was news.
-    pub(crate) fn note(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
+    pub(crate) fn insert(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
         self.counts.insert((row, subject), count);
     }
 
     /// A peer tells of `count`: what was restored of the row need not be told again.
-    pub(crate) fn note_told(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
+    pub(crate) fn record_reported(&mut self, row: RowRef, subject: OriginIndex, count: u64) {
         if self.counts.is_empty() {
             return;
         }
@@ -84,28 +84,28 @@ impl Restored {
 
     /// Some of what nobody has told of once every peer that could has had the time. All of it, at once, where this
     /// node `leaves`.
-    pub(crate) fn take_untold(
+    pub(crate) fn take_unreported(
         &mut self,
         is_caught_up: bool,
-        leaves: bool,
+        is_leaving: bool,
         now: Duration,
     ) -> Vec<(RowRef, OriginIndex)> {
         let is_settled = now >= SETTLED_AFTER && is_caught_up;
-        let most = match (leaves, is_settled) {
+        let max = match (is_leaving, is_settled) {
             (true, _) => usize::MAX,
-            (false, true) => TOLD_MAX,
+            (false, true) => ADOPTED_PER_TICK,
             (false, false) => 0,
         };
-        let untold: Vec<_> = self.counts.keys().take(most).copied().collect();
-        for told in &untold {
-            self.counts.remove(told);
+        let unreported: Vec<_> = self.counts.keys().take(max).copied().collect();
+        for key in &unreported {
+            self.counts.remove(key);
         }
-        untold
+        unreported
     }
 }
 
 /// Orders rows so that those which share a replica, a rule and a window stand together, as they are written.
-pub fn sort_kept(rows: &mut [DeltaRow]) {
+pub fn sort_snapshot(rows: &mut [DeltaRow]) {
     let rank =
         |row: &DeltaRow| -> (Option<ReplicaId>, _, _) { (row.subject.clone(), row.key.rule, row.key.window) };
     rows.sort_by_cached_key(rank);
@@ -116,7 +116,7 @@ mod tests {
     use std::net::SocketAddr;
     use std::sync::Arc;
 
-    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, Significance, SyncMode};
+    use weir_rules::{Algorithm, Hits, KeyHash, Now, Rule, SendThresholds, SyncMode};
 
     use super::*;
     use crate::decide::{Charge, Limiter, Outcome};
@@ -148,12 +148,12 @@ mod tests {
         let windows = ["100/second", "6/day"].map(|text| text.parse().unwrap());
         let mut rule = Rule::new("r", windows);
         rule.options.algorithm = algorithm;
-        let limiter = Limiter::new(vec![rule], mode, Significance::default(), 1024);
+        let limiter = Limiter::new(vec![rule], mode, SendThresholds::default(), 1024);
         let counters = Arc::clone(limiter.counters());
         let config = ReplicationConfig {
-            significance: Significance {
+            significance: SendThresholds {
                 epsilon_permille: 0,
-                ..Significance::default()
+                ..SendThresholds::default()
             },
             ..ReplicationConfig::default()
         };
@@ -188,7 +188,7 @@ mod tests {
     }
 
     /// All know each other, and exchange what they have for `rounds` rounds of a second from `from` on.
-    fn talk(nodes: &mut [Node], from: u64, rounds: u64) {
+    fn gossip(nodes: &mut [Node], from: u64, rounds: u64) {
         let all: Vec<_> = nodes
             .iter()
             .map(|node| (node.core.me().clone(), node.at))
@@ -219,16 +219,16 @@ mod tests {
             rows.extend(some);
             next = then;
         }
-        sort_kept(&mut rows);
+        sort_snapshot(&mut rows);
         rows
     }
 
     #[test]
     fn a_quota_outlives_all_nodes_at_once_and_one_snapshot_is_enough_for_all() {
         let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
-        talk(&mut nodes, 0, 3);
+        gossip(&mut nodes, 0, 3);
         assert_eq!(admitted(&mut nodes[0], 3), 6);
-        talk(&mut nodes, 3, 2);
+        gossip(&mut nodes, 3, 2);
         let rows = snapshot(&nodes[1], 5);
         assert_eq!(rows.len(), 1, "seconds are not kept: {rows:?}");
         assert_eq!((rows[0].subject.clone(), rows[0].count), (Some(replica(0, 1)), 6));
@@ -241,7 +241,7 @@ mod tests {
             "once more changes nothing"
         );
         assert_eq!(admitted(&mut nodes[1], 0), 0);
-        talk(&mut nodes, 0, 8);
+        gossip(&mut nodes, 0, 8);
         assert!(!nodes[1].core.has_untold());
         assert_eq!(admitted(&mut nodes[0], 8), 0);
         assert_eq!(
@@ -253,13 +253,13 @@ mod tests {
     #[test]
     fn what_peers_remember_by_themselves_is_not_told_again() {
         let mut nodes = [start(0, 1, SyncMode::Gossip), start(1, 1, SyncMode::Gossip)];
-        talk(&mut nodes, 0, 3);
+        gossip(&mut nodes, 0, 3);
         assert_eq!(admitted(&mut nodes[0], 3), 6);
-        talk(&mut nodes, 3, 2);
+        gossip(&mut nodes, 3, 2);
         let rows = snapshot(&nodes[0], 5);
         nodes[0] = start(0, 2, SyncMode::Gossip);
         nodes[0].core.restore(&rows, now(5));
-        talk(&mut nodes, 5, 8);
+        gossip(&mut nodes, 5, 8);
         assert_eq!(
             (nodes[0].core.has_untold(), nodes[0].core.stats().rows_adopted),
             (false, 0)

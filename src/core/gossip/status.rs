@@ -6,11 +6,11 @@ use std::time::Duration;
 use weir_rules::Now;
 
 use super::codec::Version;
-use super::log::replica_logs::HeldLogs;
+use super::log::replica_logs::ReplicaLogs;
 use super::log::version_log::OriginIndex;
-use super::rows::origin::{OWN, Origin, Origins};
+use super::rows::origin::{LOCAL, Origin, Origins};
 use super::rows::store::RowStore;
-use crate::bounded::transfer::Transfers;
+use crate::bounded::transfer::TokenTransfers;
 use crate::counters::Counters;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
@@ -71,7 +71,7 @@ pub struct ReplicationStats {
 
 /// What a replica claims to hold of one log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct LogClaim {
     /// Whose log.
     pub log: ReplicaId,
     /// Everything up to here is held; of our own log, the newest version given.
@@ -88,7 +88,7 @@ pub struct Claim {
 
 /// How much a core keeps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Kept {
+pub struct StateSizes {
     /// Rows known.
     pub rows: usize,
     /// Windows that rows are listed under.
@@ -115,31 +115,31 @@ pub struct Kept {
 
 /// The parts of a core, to be read.
 #[derive(Clone, Copy)]
-pub(crate) struct Parts<'a> {
+pub(crate) struct StateView<'a> {
     pub(crate) counters: &'a Counters,
     pub(crate) rows: &'a RowStore,
     pub(crate) origins: &'a Origins,
-    pub(crate) logs: &'a HeldLogs,
-    pub(crate) transfers: &'a Transfers,
+    pub(crate) logs: &'a ReplicaLogs,
+    pub(crate) transfers: &'a TokenTransfers,
 }
 
-impl Parts<'_> {
+impl StateView<'_> {
     /// The peers among `replicas` as seen from here, live first.
     pub(crate) fn peers(self, replicas: impl Iterator<Item = OriginIndex>, now: Now) -> Vec<PeerStatus> {
-        let top = self.logs.of(OWN).held();
+        let newest = self.logs.get(LOCAL).confirmed();
         let peer = |(index, origin): (OriginIndex, &Origin)| PeerStatus {
             replica: origin.id().clone(),
             address: origin.address(),
             live: origin.is_live(),
             last_heard: origin.last_heard().map(|at| now.monotonic.saturating_sub(at)),
             clock_offset_ms: origin.clock_offset_ms(),
-            rows: origin.rows(),
-            refused: origin.refused(),
-            held: self.logs.of(index).held(),
+            rows: origin.row_count(),
+            refused: origin.rejected_rows(),
+            held: self.logs.get(index).confirmed(),
             acknowledged: origin.acknowledged(),
-            unacknowledged: top.saturating_sub(origin.acknowledged()),
+            unacknowledged: newest.saturating_sub(origin.acknowledged()),
         };
-        let others = replicas.filter(|index| *index != OWN);
+        let others = replicas.filter(|index| *index != LOCAL);
         let others = others.filter_map(|index| Some((index, self.origins.get(index)?)));
         let mut peers: Vec<_> = others.map(peer).collect();
         peers.sort_by_key(|peer| !peer.live);
@@ -171,43 +171,43 @@ impl Parts<'_> {
     }
 
     /// What this replica claims of every log, its own first.
-    pub(crate) fn claims(self) -> Vec<Claim> {
+    pub(crate) fn claims(self) -> Vec<LogClaim> {
         let claim = |(index, origin): (OriginIndex, &Origin)| {
-            let log = self.logs.of(index);
-            let given = log.relayed_whole(origin.is_live());
-            Claim {
+            let log = self.logs.get(index);
+            let given = log.claimable_to(origin.is_live());
+            LogClaim {
                 log: origin.id().clone(),
-                confirmed: log.held(),
+                confirmed: log.confirmed(),
                 given,
-                has_places: log.has_places_up_to(given),
+                has_places: log.has_entries_up_to(given),
                 hole: log.hole_at(),
-                rows: origin.rows(),
+                rows: origin.row_count(),
             }
         };
-        let others = self.origins.sorted().filter(|(index, _)| *index != OWN);
-        let all = std::iter::once((OWN, self.origins.own())).chain(others);
+        let others = self.origins.sorted().filter(|(index, _)| *index != LOCAL);
+        let all = std::iter::once((LOCAL, self.origins.local())).chain(others);
         all.map(claim).collect()
     }
 
     /// How much this replica keeps of rows, logs and other replicas.
-    pub(crate) fn kept(self) -> Kept {
-        let (windows, listed) = self.rows.listed();
-        let mut kept = Kept {
-            rows: self.rows.known(),
+    pub(crate) fn sizes(self) -> StateSizes {
+        let (windows, listed) = self.rows.window_sizes();
+        let mut sizes = StateSizes {
+            rows: self.rows.row_count(),
             windows,
             listed,
-            ..Kept::default()
+            ..StateSizes::default()
         };
         for (index, origin) in self.origins.sorted() {
-            let log = self.logs.of(index).sizes();
-            kept.origins += 1;
-            let carries_rows = origin.rows() > 0 || self.logs.of(index).carries_rows();
-            kept.origins_with_rows += usize::from(carries_rows);
-            kept.log_entries = kept.log_entries.max(log.entries);
-            kept.pending = kept.pending.max(log.pending);
-            kept.received = kept.received.max(log.received);
-            kept.unplaced += log.loose;
+            let log = self.logs.get(index).sizes();
+            sizes.origins += 1;
+            let carries_rows = origin.row_count() > 0 || self.logs.get(index).has_live_rows();
+            sizes.origins_with_rows += usize::from(carries_rows);
+            sizes.log_entries = sizes.log_entries.max(log.entries);
+            sizes.pending = sizes.pending.max(log.pending);
+            sizes.received = sizes.received.max(log.ranges);
+            sizes.unplaced += log.unlogged;
         }
-        kept
+        sizes
     }
 }

@@ -5,34 +5,34 @@
 
 use weir_rules::Now;
 
-use super::peers::stall::{GossipStatus, Reaction};
+use super::peers::stall::{GossipStatus, StallActions};
 use crate::counters::Counters;
-use crate::gossip::codec::Condition;
-use crate::gossip::rows::context::Known;
-use crate::gossip::rows::origin::OWN;
-use crate::lease::{Leases, Support};
+use crate::gossip::codec::NodeCondition;
+use crate::gossip::rows::context::KnownState;
+use crate::gossip::rows::origin::LOCAL;
+use crate::lease::{Leases, LeaseSupport};
 
 impl Leases {
     /// The gossip thread has read its socket, or a part of it.
-    pub(crate) fn handle_turn(&mut self, known: Known<'_>, mut status: GossipStatus, now: Now) -> Reaction {
+    pub(crate) fn handle_iteration(&mut self, known: KnownState<'_>, mut status: GossipStatus, now: Now) -> StallActions {
         // Peers ignore a node that they consider dead, which would serve alone like one side of a partition.
-        status.is_caught_up &= !self.stall.is_running() && self.peers.have_confirmed();
-        let was_lagging = self.stall.condition(now.monotonic) == Condition::Lagging;
-        let reaction = self.stall.handle_turn(status, || self.peers.settling_time(), now);
-        if self.support == Support::None {
+        status.is_caught_up &= !self.stall.is_running() && self.peers.all_confirmed();
+        let was_lagging = self.stall.condition(now.monotonic) == NodeCondition::Lagging;
+        let reaction = self.stall.handle_iteration(status, || self.peers.settling_time(), now);
+        if self.support == LeaseSupport::None {
             return reaction;
         }
         if reaction.must_give_up_leases {
-            self.give_up_leases(known.counters, now);
+            self.drop_leases(known.counters, now);
         }
         let condition = self.stall.condition(now.monotonic);
-        if condition == Condition::Lagging {
+        if condition == NodeCondition::Lagging {
             self.health.lags += u64::from(!was_lagging);
             self.health.last_lag = Some(now.wall);
         }
         // All peers then replace a departing node at once, and none waits for it.
         let condition = if self.pools.is_leaving {
-            Condition::Lagging
+            NodeCondition::Lagging
         } else {
             condition
         };
@@ -40,7 +40,7 @@ impl Leases {
         if has_changed && self.peers.is_lagging() {
             // Arbiters now write off the unused leases of this node.
             self.windows.void_accounts(known.counters);
-            self.are_counts_due = true;
+            self.needs_push = true;
         }
         self.needs_review |= has_changed;
         reaction
@@ -57,8 +57,8 @@ impl Leases {
     }
 
     /// Returns whether the arbiters need all counts at once, and resets that: they have changed, or this node has begun to lag.
-    pub(crate) fn take_counts_due(&mut self) -> bool {
-        std::mem::take(&mut self.are_counts_due)
+    pub(crate) fn take_push_request(&mut self) -> bool {
+        std::mem::take(&mut self.needs_push)
     }
 
     pub(crate) fn handovers(&self) -> u64 {
@@ -66,32 +66,32 @@ impl Leases {
     }
 
     /// Peers may have given this node's leases to others during a stall, and have used another arbiter.
-    fn give_up_leases(&mut self, counters: &Counters, now: Now) {
+    fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.health.stalls += 1;
         self.health.last_stall = Some(now.wall);
         self.windows.void_accounts(counters);
         self.peers.announce_change(now);
         self.windows.ledgers.retain(|_| false);
-        self.pools.give_up(counters, now);
+        self.pools.drop_leases(counters, now);
         self.needs_review = true;
     }
 
     /// Applies a change of the arbiters, if there is one. Returns whether there is.
-    pub(crate) fn review_arbiters(&mut self, now: Now) -> bool {
+    pub(crate) fn update_arbiters(&mut self, now: Now) -> bool {
         let arbiters = self.peers.arbiters();
         if *arbiters == self.arbiters {
             return false;
         }
-        if arbiters.nodes().any(|node| node == OWN) && !self.arbiters.is_empty() {
+        if arbiters.nodes().any(|node| node == LOCAL) && !self.arbiters.is_empty() {
             self.allocates_from = now.monotonic + self.peers.settling_time();
         }
         let is_handover = !self.arbiters.is_empty();
-        self.are_counts_due |= is_handover;
+        self.needs_push |= is_handover;
         self.handovers += u64::from(is_handover);
         self.arbiters.clone_from(arbiters);
         self.windows
             .ledgers
-            .retain(|row| self.peers.arbiter(row.key) == OWN);
+            .retain(|row| self.peers.arbiter(row.key) == LOCAL);
         true
     }
 }

@@ -7,15 +7,15 @@ use weir_rules::{LinkHealth, LinkState, NodeId, Now, UnixMillis};
 use super::Leases;
 use super::peers::link::Link;
 use crate::counters::Counters;
-use crate::gossip::codec::Condition;
+use crate::gossip::codec::NodeCondition;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origins;
 
 /// A suspect is reported only after membership, which takes about 3 s, would have declared a crashed node dead.
-const REPORTED_AFTER: Duration = Duration::from_secs(5);
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// An incident stays in `weir status` for this long.
-const NOTICE: Duration = Duration::from_secs(60);
+const INCIDENT_TTL: Duration = Duration::from_secs(60);
 
 /// An event after which a limit may have been exceeded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub fn lease_incidents(health: &LeaseHealth, counters: &Counters, now: UnixMilli
     let recent = incidents
         .into_iter()
         .flatten()
-        .filter(|(at, _)| now.since(*at) < NOTICE);
+        .filter(|(at, _)| now.since(*at) < INCIDENT_TTL);
     recent.map(|(_, incident)| incident).collect()
 }
 
@@ -97,12 +97,12 @@ impl LeaseHealth {
 
 impl Leases {
     /// Records that `peer` has become a suspect. A peer that has stated a lag reports itself, or is leaving.
-    pub(crate) fn note_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
+    pub(crate) fn record_takeover(&mut self, origins: &Origins, peer: OriginIndex, now: Now) {
         let is_explained = self.peers.is_lagging()
             || self
                 .peers
                 .link(peer)
-                .is_some_and(|link| link.condition() == Condition::Lagging);
+                .is_some_and(|link| link.condition() == NodeCondition::Lagging);
         if let Some(origin) = origins.get(peer).filter(|_| !is_explained) {
             self.health.last_takeover = Some((now.wall, LeaseIncident::Takeover(origin.id().node.clone())));
         }
@@ -117,11 +117,11 @@ impl Leases {
                 Some(link)
                     if link
                         .slow_at()
-                        .is_some_and(|at| now.monotonic < at + REPORTED_AFTER) =>
+                        .is_some_and(|at| now.monotonic < at + REPORT_DELAY) =>
                 {
                     LinkState::Healthy
                 }
-                Some(link) if link.suspected_for(now.monotonic) >= Some(REPORTED_AFTER) => {
+                Some(link) if link.suspected_for(now.monotonic) >= Some(REPORT_DELAY) => {
                     LinkState::Unreachable
                 }
                 Some(link) if link.drops_large() => LinkState::DropsLargeDatagrams,

@@ -27,10 +27,10 @@ use std::time::Duration;
 use weir_rules::{Now, RowKey};
 
 use crate::counters::Counters;
-use crate::gossip::codec::{Condition, LeaseFrame, LeaseMessage};
+use crate::gossip::codec::{NodeCondition, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::context::Known;
-use crate::gossip::rows::origin::OWN;
+use crate::gossip::rows::context::KnownState;
+use crate::gossip::rows::origin::LOCAL;
 use crate::gossip::send::outbox::Outbox;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
@@ -43,14 +43,14 @@ use window::WindowLeases;
 
 pub use self::health::{LeaseHealth, LeaseIncident, lease_incidents};
 pub use pool::Permit;
-pub use window::participants::Lead;
+pub use window::participants::LeaseScope;
 
 /// Exchanges between the holder and the arbiter in this node before frames from peers get their turn.
 const LOCAL_ROUNDS_MAX: usize = 8;
 
 /// The nodes that understand lease frames.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) enum Support {
+pub(super) enum LeaseSupport {
     /// Not this node.
     #[default]
     None,
@@ -61,14 +61,14 @@ pub(super) enum Support {
 /// The leases of one node. Tracks the peers and the stalls, and dispatches events to each type of lease.
 #[derive(Default)]
 pub(super) struct Leases {
-    support: Support,
+    support: LeaseSupport,
     /// The longest wait for a lease. With zero the requests of this node ignore leases, but it still serves its peers.
     wait_max: Duration,
     peers: Peers,
     stall: StallDetector,
     /// As of the last review.
     arbiters: Arbiters,
-    are_counts_due: bool,
+    needs_push: bool,
     handovers: u64,
     /// Ledgers collect reports until then, and grant nothing.
     allocates_from: Duration,
@@ -84,12 +84,12 @@ pub(super) struct Leases {
 }
 
 impl Leases {
-    pub(super) fn set_wait_max(&mut self, known: Known<'_>, wait_max: Duration) {
+    pub(super) fn set_wait_max(&mut self, known: KnownState<'_>, wait_max: Duration) {
         self.wait_max = wait_max;
         self.handle_membership(known);
     }
 
-    pub(super) fn set_support(&mut self, known: Known<'_>, support: Support) {
+    pub(super) fn set_support(&mut self, known: KnownState<'_>, support: LeaseSupport) {
         if self.support != support {
             self.support = support;
             self.handle_membership(known);
@@ -97,11 +97,11 @@ impl Leases {
     }
 
     /// The live peers have changed.
-    pub(super) fn handle_membership(&mut self, known: Known<'_>) {
-        let takes_part = |id| matches!(&self.support, Support::AllExcept(legacy) if !legacy.contains(id));
+    pub(super) fn handle_membership(&mut self, known: KnownState<'_>) {
+        let takes_part = |id| matches!(&self.support, LeaseSupport::AllExcept(legacy) if !legacy.contains(id));
         let members = known.origins.live().filter(|(_, origin)| takes_part(origin.id()));
         let members: BTreeSet<_> = members.map(|(peer, _)| peer).collect();
-        self.has_legacy_peers = members.len() < known.origins.everybody().len();
+        self.has_legacy_peers = members.len() < known.origins.peer_addrs().len();
         for gone in self.peers.set_members(&members, known.origins) {
             self.windows
                 .ledgers
@@ -110,15 +110,15 @@ impl Leases {
             self.pools.forget(gone);
         }
         let nodes = self.peers.nodes();
-        self.set_sizes(
+        self.set_cluster_sizes(
             known,
-            (self.peers.sizes.0.min(nodes), self.peers.sizes.1.max(nodes)),
+            (self.peers.size_range.0.min(nodes), self.peers.size_range.1.max(nodes)),
         );
         self.needs_review = true;
     }
 
-    fn set_sizes(&mut self, known: Known<'_>, (smallest, largest): (u64, u64)) {
-        self.peers.sizes = (smallest.max(2), largest);
+    fn set_cluster_sizes(&mut self, known: KnownState<'_>, (smallest, largest): (u64, u64)) {
+        self.peers.size_range = (smallest.max(2), largest);
         let older = known
             .origins
             .live()
@@ -127,28 +127,28 @@ impl Leases {
         known
             .counters
             .set_lead(if self.wait_max.is_zero() || self.peers.nodes() < 2 {
-                Lead::FREE
+                LeaseScope::FREE
             } else {
-                Lead::new(small(older.count() as u64), small(largest))
+                LeaseScope::new(small(older.count() as u64), small(largest))
             });
     }
 
     /// Handles a frame of the live peer `sender`. The rows that it recalls must exist, if there is room for them.
     pub(super) fn handle_frame(
         &mut self,
-        known: Known<'_>,
+        known: KnownState<'_>,
         sender: OriginIndex,
         frame: &LeaseFrame,
         now: Now,
     ) {
-        if self.support == Support::None {
+        if self.support == LeaseSupport::None {
             return;
         }
         if frame.probe.is_some() {
             self.stall.handle_probe(now.monotonic);
         }
         let is_behind =
-            self.stall.is_reading(now.monotonic) || self.stall.condition(now.monotonic) == Condition::Lagging;
+            self.stall.is_draining(now.monotonic) || self.stall.condition(now.monotonic) == NodeCondition::Lagging;
         if self
             .peers
             .handle_header(sender, frame, is_behind, known.origins, now.monotonic)
@@ -163,7 +163,7 @@ impl Leases {
 
     fn handle_message(
         &mut self,
-        known: Known<'_>,
+        known: KnownState<'_>,
         from: OriginIndex,
         key: RowKey,
         message: LeaseMessage,
@@ -177,17 +177,17 @@ impl Leases {
         match message {
             LeaseMessage::PoolReport(report) => self.pools.handle_report(cx, from, pool, &report),
             // The arbiter can have given the slots or tokens to others during the stall, so the requests ask again.
-            LeaseMessage::PoolGrant(_) if self.stall.is_reading(now.monotonic) => {}
+            LeaseMessage::PoolGrant(_) if self.stall.is_draining(now.monotonic) => {}
             LeaseMessage::PoolGrant(grant) => self.pools.handle_grant(cx, pool, &grant),
             LeaseMessage::PoolRecall(recall) => self.pools.handle_recall(cx, from, pool, recall),
             LeaseMessage::Grant(grant) => {
-                if from == OWN && message.is_recall() {
+                if from == LOCAL && message.is_recall() {
                     // Without a row, this node's next request would use the implicit lease that it has just returned.
                     _ = known.counters.find_or_insert(&key, now.wall);
                 }
                 self.windows.handle_grant(cx, from, key, grant);
             }
-            LeaseMessage::Report(report) => self.windows.handle_report(cx, from, key, report),
+            LeaseMessage::LeaseReport(report) => self.windows.handle_report(cx, from, key, report),
         }
     }
 
@@ -197,11 +197,11 @@ impl Leases {
         counters: &Counters,
         row: RowRef,
         view: &RowView,
-        is_own: bool,
+        is_local: bool,
         now: Now,
     ) {
         let cx = &mut self.peers.context(counters, now);
-        self.windows.handle_count(cx, row, view, is_own);
+        self.windows.handle_count(cx, row, view, is_local);
     }
 
     /// Requests wait for a lease of `row`.
@@ -228,10 +228,10 @@ impl Leases {
     }
 
     /// Retransmits requests, recalls and probes.
-    pub(super) fn handle_timeout(&mut self, known: Known<'_>, now: Now) {
+    pub(super) fn handle_timeout(&mut self, known: KnownState<'_>, now: Now) {
         let is_behind = self.stall.is_behind(now.monotonic);
         if let Some(suspect) = self.peers.handle_timeout(is_behind, known.origins, now.monotonic) {
-            self.note_takeover(known.origins, suspect, now);
+            self.record_takeover(known.origins, suspect, now);
             self.needs_review = true;
         }
         let cx = &mut self.peers.context(known.counters, now);
@@ -240,14 +240,14 @@ impl Leases {
     }
 
     /// Probes peers and drops idle state.
-    pub(super) fn handle_tick(&mut self, known: Known<'_>, now: Now) {
+    pub(super) fn handle_tick(&mut self, known: KnownState<'_>, now: Now) {
         self.peers.handle_tick(now.monotonic);
         let nodes = self.peers.nodes();
-        if self.peers.sizes != (nodes.max(2), nodes)
+        if self.peers.size_range != (nodes.max(2), nodes)
             && !self.needs_review
             && now.monotonic >= self.pools.implicit_from
         {
-            self.set_sizes(known, (nodes, nodes));
+            self.set_cluster_sizes(known, (nodes, nodes));
         }
         let cx = &mut self.peers.context(known.counters, now);
         self.windows.close_idle_accounts(cx);
@@ -256,7 +256,7 @@ impl Leases {
     }
 
     /// Returns whether every live node takes part in leases and is reachable.
-    pub(super) fn bind_all_nodes(&self) -> bool {
+    pub(super) fn covers_all_nodes(&self) -> bool {
         !self.has_legacy_peers && self.peers.reachable().len() as u64 == self.peers.nodes()
     }
 
@@ -271,7 +271,7 @@ impl Leases {
         let timers = [
             allocation,
             self.stall.poll_timeout(),
-            (self.needs_review || !self.peers.local.is_empty()).then_some(Duration::ZERO),
+            (self.needs_review || !self.peers.loopback.is_empty()).then_some(Duration::ZERO),
             self.windows.holdings.poll_timeout(),
             self.peers.poll_timeout(),
             self.pools.holdings.poll_timeout(),
@@ -282,15 +282,15 @@ impl Leases {
     /// The members, their conditions or the arbiters may have changed.
     fn review_all(&mut self, counters: &Counters, now: Now) {
         self.needs_review = false;
-        let has_other_arbiters = self.review_arbiters(now);
+        let arbiters_changed = self.update_arbiters(now);
         let cx = &mut self.peers.context(counters, now);
         self.windows.review_all(cx);
-        self.pools.review_all(cx, has_other_arbiters);
+        self.pools.review_all(cx, arbiters_changed);
     }
 
     /// Completes the work that the last events have caused, and queues the resulting frames.
-    pub(super) fn flush(&mut self, known: Known<'_>, outbox: &mut Outbox, now: Now) {
-        if self.stall.is_reading(now.monotonic) {
+    pub(super) fn flush(&mut self, known: KnownState<'_>, outbox: &mut Outbox, now: Now) {
+        if self.stall.is_draining(now.monotonic) {
             // The first frame after a stall must state the resulting condition.
             return;
         }
@@ -300,8 +300,8 @@ impl Leases {
         let cx = &mut self.peers.context(known.counters, now);
         self.pools.apply_bucket_changes(cx);
         for _ in 0..LOCAL_ROUNDS_MAX {
-            for (key, message) in std::mem::take(&mut self.peers.local) {
-                self.handle_message(known, OWN, key, message, now);
+            for (key, message) in std::mem::take(&mut self.peers.loopback) {
+                self.handle_message(known, LOCAL, key, message, now);
             }
             self.is_allocation_paused = now.monotonic < self.allocates_from || !self.stall.is_running();
             if self.is_allocation_paused {
@@ -310,11 +310,11 @@ impl Leases {
             self.windows.allocate_changed(&mut self.peers, known, now);
             let cx = &mut self.peers.context(known.counters, now);
             self.pools.allocate_changed(cx);
-            if self.peers.local.is_empty() {
+            if self.peers.loopback.is_empty() {
                 break;
             }
         }
         self.peers.flush(outbox, known.origins, now);
-        known.counters.set_round_trip(self.peers.slowest());
+        known.counters.set_round_trip(self.peers.max_round_trip());
     }
 }

@@ -5,20 +5,20 @@ use std::hash::Hash;
 use std::time::Duration;
 
 /// See the module. Iteration is in key order or has no effect on the outcome, so simulations repeat.
-pub(crate) struct Table<K, V> {
-    entries: HashMap<K, Box<Tracked<V>>>,
+pub(crate) struct TimedTable<K, V> {
+    entries: HashMap<K, Box<TimedEntry<V>>>,
     timers: BTreeSet<(Duration, K)>,
     /// Every key once, with a time at or before its last use.
     by_age: VecDeque<(Duration, K)>,
 }
 
-struct Tracked<V> {
+struct TimedEntry<V> {
     value: V,
     used_at: Duration,
     timer: Option<Duration>,
 }
 
-impl<K, V> Default for Table<K, V> {
+impl<K, V> Default for TimedTable<K, V> {
     fn default() -> Self {
         Self {
             entries: HashMap::new(),
@@ -28,7 +28,7 @@ impl<K, V> Default for Table<K, V> {
     }
 }
 
-impl<K: Copy + Ord + Hash, V> Table<K, V> {
+impl<K: Copy + Ord + Hash, V> TimedTable<K, V> {
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
@@ -45,7 +45,7 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
     pub(crate) fn touch(&mut self, key: K, now: Duration, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
             self.by_age.push_back((now, key));
-            Box::new(Tracked {
+            Box::new(TimedEntry {
                 value: create(),
                 used_at: now,
                 timer: None,
@@ -55,10 +55,10 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
         &mut tracked.value
     }
 
-    /// Returns the value of `key`, creating it if necessary. It stays until [`Table::remove`], however idle.
+    /// Returns the value of `key`, creating it if necessary. It stays until [`TimedTable::remove`], however idle.
     pub(crate) fn get_or_insert(&mut self, key: K, create: impl FnOnce() -> V) -> &mut V {
         let tracked = self.entries.entry(key).or_insert_with(|| {
-            Box::new(Tracked {
+            Box::new(TimedEntry {
                 value: create(),
                 used_at: Duration::ZERO,
                 timer: None,
@@ -67,7 +67,7 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
         &mut tracked.value
     }
 
-    /// Removes an entry of [`Table::get_or_insert`].
+    /// Removes an entry of [`TimedTable::get_or_insert`].
     pub(crate) fn remove(&mut self, key: &K) {
         self.set_timer(*key, None);
         self.entries.remove(key);
@@ -113,7 +113,7 @@ impl<K: Copy + Ord + Hash, V> Table<K, V> {
     }
 
     /// Returns the keys whose timers expire by `until`.
-    pub(crate) fn due(&self, until: Duration) -> Vec<K> {
+    pub(crate) fn expired(&self, until: Duration) -> Vec<K> {
         self.timers
             .iter()
             .take_while(|(at, _)| *at <= until)

@@ -11,16 +11,16 @@ use std::time::Duration;
 use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST};
 
 use super::limit_changes::LimitChanges;
-use super::mode::{Announcement, ModeVersion};
-use crate::bounded::{EstateRecord, RosterRecord, Sight};
+use super::mode::{ModeAnnouncement, ModeVersion};
+use crate::bounded::{HandoffRecord, RosterRecord, MemberInfo};
 use crate::replica::{NodeId, ReplicaId};
 
 /// How long a node that vanished still counts as sharing the limits: longer than a restart, so that the
 /// divisor of significance does not jump with every flap.
-const RECENTLY_LIVE: Duration = Duration::from_secs(10);
+const DEAD_GRACE: Duration = Duration::from_secs(10);
 /// How long a replica is remembered after it was first seen dead, though membership may have forgotten it long since: the
 /// admin API lists it, and it is called, for it may only be cut off.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const DEAD_RETENTION: Duration = Duration::from_secs(600);
 
 /// One replica as the cluster knows it; the recently dead are listed too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ pub struct Attributes {
     /// Digest of the configuration that must agree across nodes.
     pub config_digest: String,
     /// The newest sync mode it knows, and from when on it decides by it.
-    pub mode: Option<Announcement>,
+    pub mode: Option<ModeAnnouncement>,
     /// Its admin API.
     pub admin: Option<SocketAddr>,
     /// Its listeners for clients.
@@ -65,7 +65,7 @@ pub struct Attributes {
     /// Whom it counts among those who share limits in bounded mode; only where a rule is bounded.
     pub roster: Option<Arc<RosterRecord>>,
     /// Its will, and whose it has executed.
-    pub estate: Option<Arc<EstateRecord>>,
+    pub estate: Option<Arc<HandoffRecord>>,
     /// What it knows to be changed of limits.
     pub limits: Option<Arc<LimitChanges>>,
 }
@@ -84,7 +84,7 @@ pub enum Presence {
 
 /// One replica as membership reports it.
 #[derive(Clone, Debug)]
-pub struct Sighting {
+pub struct MemberReport {
     /// The replica.
     pub replica: ReplicaId,
     /// Where its gossip socket is reached.
@@ -99,7 +99,7 @@ pub struct Sighting {
 
 /// The cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
+pub struct ClusterView {
     /// Every known replica, ourselves included, in order of node and generation.
     pub members: Vec<Member>,
     /// The other live replicas: whom replication talks to.
@@ -121,10 +121,10 @@ pub struct View {
     pub lacking: BTreeMap<ReplicaId, Vec<String>>,
 }
 
-impl View {
+impl ClusterView {
     /// The members as the bounded mode's rules see them.
-    pub fn sights(&self) -> Vec<Sight> {
-        let sight = |member: &Member| Sight {
+    pub fn sights(&self) -> Vec<MemberInfo> {
+        let sight = |member: &Member| MemberInfo {
             replica: member.replica.clone(),
             address: member.address,
             live: member.live,
@@ -157,7 +157,7 @@ impl View {
     }
 }
 
-impl Default for View {
+impl Default for ClusterView {
     fn default() -> Self {
         Self {
             members: Vec::new(),
@@ -175,20 +175,20 @@ impl Default for View {
 
 /// Turns sightings into views.
 pub struct MemberTable {
-    me: ReplicaId,
+    local: ReplicaId,
     replicas_min: u32,
-    // When each other node was last live. Forgotten after `RECENTLY_LIVE`, so it is bounded by membership.
+    // When each other node was last live. Forgotten after `DEAD_GRACE`, so it is bounded by membership.
     last_live: BTreeMap<NodeId, Duration>,
     /// The dead as they were seen last, and when they were seen dead first.
-    dead: BTreeMap<ReplicaId, (Duration, Sighting)>,
+    dead: BTreeMap<ReplicaId, (Duration, MemberReport)>,
 }
 
 impl MemberTable {
-    /// The table of `me`, in a cluster of so many nodes at least.
+    /// The table of `local`, in a cluster of so many nodes at least.
     #[must_use]
-    pub fn new(me: ReplicaId, replicas_min: u32) -> Self {
+    pub fn new(local: ReplicaId, replicas_min: u32) -> Self {
         Self {
-            me,
+            local,
             replicas_min,
             last_live: BTreeMap::new(),
             dead: BTreeMap::new(),
@@ -196,88 +196,88 @@ impl MemberTable {
     }
 
     /// The cluster as `sightings` show it at the monotonic instant `now`.
-    pub fn view(&mut self, mut sightings: Vec<Sighting>, now: Duration) -> View {
-        self.remember_dead(&mut sightings, now);
-        sightings.sort_by(|a, b| a.replica.cmp(&b.replica));
-        let newest = newest_generations(&sightings);
-        let mut view = View::default();
-        for sighting in sightings {
-            let is_self = sighting.replica == self.me;
-            let replica = &sighting.replica;
+    pub fn view(&mut self, mut reports: Vec<MemberReport>, now: Duration) -> ClusterView {
+        self.retain_dead(&mut reports, now);
+        reports.sort_by(|a, b| a.replica.cmp(&b.replica));
+        let newest = newest_generations(&reports);
+        let mut view = ClusterView::default();
+        for report in reports {
+            let is_self = report.replica == self.local;
+            let replica = &report.replica;
             let live = is_self
-                || (sighting.live
-                    && replica.node != self.me.node
+                || (report.live
+                    && replica.node != self.local.node
                     && newest.get(&replica.node) == Some(&replica.generation)
-                    && sighting.attributes.presence != Presence::Left);
+                    && report.attributes.presence != Presence::Left);
             if live && !is_self {
                 self.last_live.insert(replica.node.clone(), now);
-                view.peers.push((replica.clone(), sighting.address));
+                view.peers.push((replica.clone(), report.address));
             }
             if live {
                 // The first release announced nothing.
-                let takes_in = sighting.attributes.frame_version.unwrap_or(FRAME_VERSION_MIN);
-                view.frame_version = view.frame_version.min(takes_in);
-                view.has_unnumbered |= sighting.is_unnumbered;
+                let supported = report.attributes.frame_version.unwrap_or(FRAME_VERSION_MIN);
+                view.frame_version = view.frame_version.min(supported);
+                view.has_unnumbered |= report.is_unnumbered;
             }
-            if sighting.attributes.presence == Presence::Left && !live {
+            if report.attributes.presence == Presence::Left && !live {
                 // It said goodbye: nothing more is to be expected of it.
                 self.last_live.remove(&replica.node);
             }
-            view.superseded |= sighting.live
-                && replica.node == self.me.node
-                && replica.generation > self.me.generation
-                && sighting.attributes.presence != Presence::Left;
-            if let Some(Announcement { set: mode, .. }) = sighting.attributes.mode
+            view.superseded |= report.live
+                && replica.node == self.local.node
+                && replica.generation > self.local.generation
+                && report.attributes.presence != Presence::Left;
+            if let Some(ModeAnnouncement { set: mode, .. }) = report.attributes.mode
                 && view.mode.is_none_or(|newest| mode.supersedes(newest))
             {
                 view.mode = Some(mode);
             }
             view.members.push(Member {
-                replica: sighting.replica,
-                address: sighting.address,
+                replica: report.replica,
+                address: report.address,
                 is_self,
                 live,
-                attributes: sighting.attributes,
+                attributes: report.attributes,
             });
         }
         self.last_live
-            .retain(|_, last| now.saturating_sub(*last) < RECENTLY_LIVE);
+            .retain(|_, last| now.saturating_sub(*last) < DEAD_GRACE);
         let others = u32::try_from(self.last_live.len()).unwrap_or(u32::MAX);
         view.replicas = others.saturating_add(1).max(self.replicas_min);
         view
     }
 
     /// Adds the dead that are remembered to those that were seen.
-    fn remember_dead(&mut self, sightings: &mut Vec<Sighting>, now: Duration) {
-        for sighting in sightings.iter() {
-            if sighting.live {
-                self.dead.remove(&sighting.replica);
+    fn retain_dead(&mut self, reports: &mut Vec<MemberReport>, now: Duration) {
+        for report in reports.iter() {
+            if report.live {
+                self.dead.remove(&report.replica);
             } else {
-                let since = self.dead.get(&sighting.replica).map_or(now, |(since, _)| *since);
+                let since = self.dead.get(&report.replica).map_or(now, |(since, _)| *since);
                 self.dead
-                    .insert(sighting.replica.clone(), (since, sighting.clone()));
+                    .insert(report.replica.clone(), (since, report.clone()));
             }
         }
         self.dead
-            .retain(|_, (since, _)| now.saturating_sub(*since) < REMEMBERED);
-        let seen: BTreeSet<&ReplicaId> = sightings.iter().map(|sighting| &sighting.replica).collect();
+            .retain(|_, (since, _)| now.saturating_sub(*since) < DEAD_RETENTION);
+        let seen: BTreeSet<&ReplicaId> = reports.iter().map(|report| &report.replica).collect();
         let forgotten = self
             .dead
             .values()
             .filter(|(_, dead)| !seen.contains(&dead.replica));
         let forgotten: Vec<_> = forgotten.map(|(_, dead)| dead.clone()).collect();
-        sightings.extend(forgotten);
+        reports.extend(forgotten);
     }
 }
 
 /// The newest generation of each node that is alive by the failure detector: of two lives that overlap
 /// for some seconds after a restart, only the newer one counts.
-fn newest_generations(sightings: &[Sighting]) -> BTreeMap<NodeId, crate::replica::Generation> {
+fn newest_generations(reports: &[MemberReport]) -> BTreeMap<NodeId, crate::replica::Generation> {
     // Later entries win, and the sightings are in order of generation.
-    sightings
+    reports
         .iter()
-        .filter(|sighting| sighting.live)
-        .map(|sighting| (sighting.replica.node.clone(), sighting.replica.generation))
+        .filter(|report| report.live)
+        .map(|report| (report.replica.node.clone(), report.replica.generation))
         .collect()
 }
 

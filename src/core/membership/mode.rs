@@ -15,7 +15,7 @@ use crate::decide::Limiter;
 
 /// How long before a switch that involves bounded mode every node has to have heard of it, or windows that
 /// start soon after have no shares: fifty rounds of membership at its default pace.
-pub(super) const NOTICE: Duration = Duration::from_secs(5);
+pub(super) const SWITCH_DELAY: Duration = Duration::from_secs(5);
 
 /// A sync mode and the Lamport version at which it was set; version 0 is the node's own configuration,
 /// which no other node adopts. The same on every node, whenever it heard.
@@ -29,19 +29,19 @@ pub struct ModeVersion {
     /// holds at once, and this is 0.
     pub from: UnixMillis,
     /// Windows that are in bounded mode because of modes before this one.
-    pub bounded: Option<Span>,
+    pub bounded: Option<WindowRange>,
 }
 
 /// Windows that start after `from` and not after `until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
+pub struct WindowRange {
     /// They start later.
     pub from: UnixMillis,
     /// They start no later.
     pub until: UnixMillis,
 }
 
-impl Span {
+impl WindowRange {
     fn new(from: UnixMillis, until: UnixMillis) -> Option<Self> {
         (from < until).then_some(Self { from, until })
     }
@@ -82,7 +82,7 @@ impl ModeVersion {
             return self;
         }
         let is_switch = mode != self.mode && (self.is_bounded() || mode == SyncMode::Bounded);
-        let from = if is_switch { now.plus(NOTICE) } else { self.from };
+        let from = if is_switch { now.plus(SWITCH_DELAY) } else { self.from };
         let bounded = if mode == SyncMode::Bounded {
             self.bounded
         } else {
@@ -101,7 +101,7 @@ impl ModeVersion {
     /// node picks the same whatever it hears first.
     #[must_use]
     pub fn supersedes(self, other: Self) -> bool {
-        self.rank() > other.rank()
+        self.precedence() > other.precedence()
     }
 
     /// What is to be set, one after the other, where a node that said `former` goes over to this mode at `now`.
@@ -109,19 +109,19 @@ impl ModeVersion {
     /// Who hears late of a switch to bounded mode decides windows that have begun since as bounded: others may
     /// hold shares of them. Who hears late of the way back keeps bounded mode in what has begun. And who knows
     /// nothing of bounded windows before this mode, since it started later, learns of them.
-    fn steps(self, former: Announcement, now: UnixMillis) -> Vec<(SyncMode, UnixMillis)> {
-        let Announcement { set: former, vouched } = former;
+    fn transitions(self, previous: ModeAnnouncement, now: UnixMillis) -> Vec<(SyncMode, UnixMillis)> {
+        let ModeAnnouncement { set: previous, vouched } = previous;
         let mut steps = Vec::new();
-        if let Some(missed) = self.missed_by(former) {
+        if let Some(missed) = self.bounded_unknown_to(previous) {
             steps.push((SyncMode::Bounded, missed.from));
-            if !former.is_bounded() {
-                let after = if self.is_bounded() { former.mode } else { self.mode };
+            if !previous.is_bounded() {
+                let after = if self.is_bounded() { previous.mode } else { self.mode };
                 // What began before it vouched for the other mode may be bounded here, and stays so.
                 steps.push((after, missed.until.max(vouched)));
             }
         }
-        let is_way_back = former.is_bounded() && !self.is_bounded();
-        let from = if is_way_back {
+        let leaves_bounded = previous.is_bounded() && !self.is_bounded();
+        let from = if leaves_bounded {
             self.from.max(now)
         } else {
             self.from
@@ -135,25 +135,25 @@ impl ModeVersion {
     }
 
     /// Windows in bounded mode where this mode holds until `until`.
-    fn bounded_until(self, until: UnixMillis) -> Option<Span> {
-        let own = Span::new(self.from, until).filter(|_| self.is_bounded());
-        match (self.bounded, own) {
-            (Some(earlier), Some(own)) => Some(earlier.hull(own)),
-            (earlier, own) => earlier.or(own),
+    fn bounded_until(self, until: UnixMillis) -> Option<WindowRange> {
+        let current = WindowRange::new(self.from, until).filter(|_| self.is_bounded());
+        match (self.bounded, current) {
+            (Some(earlier), Some(current)) => Some(earlier.hull(current)),
+            (earlier, current) => earlier.or(current),
         }
     }
 
     /// Bounded windows before this mode that a node with `former` in force takes for others.
-    fn missed_by(self, former: Self) -> Option<Span> {
-        let told = self.bounded?;
-        match former.bounded_until(told.until) {
-            Some(known) if known.covers(told) => None,
-            Some(known) => Some(known.hull(told)),
-            None => Some(told),
+    fn bounded_unknown_to(self, previous: Self) -> Option<WindowRange> {
+        let announced = self.bounded?;
+        match previous.bounded_until(announced.until) {
+            Some(known) if known.covers(announced) => None,
+            Some(known) => Some(known.hull(announced)),
+            None => Some(announced),
         }
     }
 
-    fn rank(self) -> (u64, u8, Reverse<UnixMillis>) {
+    fn precedence(self) -> (u64, u8, Reverse<UnixMillis>) {
         let strictness = match self.mode {
             SyncMode::Local => 0,
             SyncMode::Gossip => 1,
@@ -175,14 +175,14 @@ impl From<ModeVersion> for AnnouncedMode {
 
 /// What a node says of the newest mode it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Announcement {
+pub struct ModeAnnouncement {
     /// The mode, as it was set.
     pub set: ModeVersion,
     /// This node decides windows that start after this instant by it; earlier ones it may have decided otherwise.
     pub vouched: UnixMillis,
 }
 
-impl Announcement {
+impl ModeAnnouncement {
     /// What a node says that starts with `mode`.
     pub fn of(mode: ModeVersion) -> Self {
         Self {
@@ -193,27 +193,27 @@ impl Announcement {
 
     /// Puts `mode` in force at a node that said this before, and gives what it says from now on.
     pub fn adopt(self, mode: ModeVersion, limiter: &Limiter, clock: impl Fn() -> UnixMillis) -> Self {
-        for (mode, from) in mode.steps(self, clock()) {
+        for (mode, from) in mode.transitions(self, clock()) {
             limiter.set_mode(mode, from);
         }
         // The clock is read only now: a window that started before may have been decided by the former mode.
-        self.followed_by(mode, clock())
+        self.after_switch(mode, clock())
     }
 
     /// What a node says that said this before, and has put `mode` in force no later than at `now`.
-    fn followed_by(self, mode: ModeVersion, now: UnixMillis) -> Self {
+    fn after_switch(self, mode: ModeVersion, now: UnixMillis) -> Self {
         let from_now = mode.from.max(now);
         let vouched = match (self.set.is_bounded(), mode.is_bounded()) {
             (true, true) => self.vouched.min(from_now),
-            (false, false) if mode.missed_by(self.set).is_none() => self.vouched,
+            (false, false) if mode.bounded_unknown_to(self.set).is_none() => self.vouched,
             _ => from_now,
         };
         Self { set: mode, vouched }
     }
 }
 
-impl From<Announcement> for AnnouncedMode {
-    fn from(announcement: Announcement) -> Self {
+impl From<ModeAnnouncement> for AnnouncedMode {
+    fn from(announcement: ModeAnnouncement) -> Self {
         Self {
             from: announcement.vouched,
             ..announcement.set.into()
@@ -221,7 +221,7 @@ impl From<Announcement> for AnnouncedMode {
     }
 }
 
-impl fmt::Display for Announcement {
+impl fmt::Display for ModeAnnouncement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { set, vouched } = self;
         write!(f, "{}:{}", set.version, set.mode)?;
@@ -237,31 +237,31 @@ impl fmt::Display for Announcement {
 /// Not a published mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid sync mode record: expected `VERSION:MODE[:FROM:VOUCHED[:BOUNDED_FROM:BOUNDED_UNTIL]]`")]
-pub struct ModeError;
+pub struct ParseModeError;
 
-impl FromStr for Announcement {
-    type Err = ModeError;
-    fn from_str(text: &str) -> Result<Self, ModeError> {
+impl FromStr for ModeAnnouncement {
+    type Err = ParseModeError;
+    fn from_str(text: &str) -> Result<Self, ParseModeError> {
         let mut fields = text.split(':');
         let version = fields
             .next()
             .and_then(|text| text.parse().ok())
-            .ok_or(ModeError)?;
+            .ok_or(ParseModeError)?;
         let mode = fields
             .next()
             .and_then(|text| text.parse().ok())
-            .ok_or(ModeError)?;
+            .ok_or(ParseModeError)?;
         let instants: Result<Vec<_>, _> = fields.take(5).map(str::parse).collect();
-        let instants = instants.map_err(|_| ModeError)?;
+        let instants = instants.map_err(|_| ParseModeError)?;
         let (from, vouched, bounded) = match *instants.as_slice() {
             // The first releases knew no bounded mode, and gave no instant.
             [] => (0, 0, None),
             [from, vouched] => (from, vouched, None),
             [from, vouched, after, until] => {
-                let span = Span::new(UnixMillis(after), UnixMillis(until));
-                (from, vouched, Some(span.ok_or(ModeError)?))
+                let span = WindowRange::new(UnixMillis(after), UnixMillis(until));
+                (from, vouched, Some(span.ok_or(ParseModeError)?))
             }
-            _ => return Err(ModeError),
+            _ => return Err(ParseModeError),
         };
         let set = ModeVersion {
             version,
@@ -270,8 +270,8 @@ impl FromStr for Announcement {
             bounded,
         };
         let vouched = UnixMillis(vouched);
-        let believed = version <= ModeVersion::VERSION_MAX;
-        believed.then_some(Self { set, vouched }).ok_or(ModeError)
+        let is_valid = version <= ModeVersion::VERSION_MAX;
+        is_valid.then_some(Self { set, vouched }).ok_or(ParseModeError)
     }
 }
 

@@ -12,9 +12,9 @@ pub enum CapacityLoss {
     /// An evicted count was merged with those of other keys, so new clients can start above zero.
     CountMerged,
     /// A counter was not created, because the table had no row to evict.
-    CounterRefused,
+    CounterRejected,
     /// A counter was not created, because too many windows are in use.
-    WindowRefused,
+    WindowRejected,
     /// Hits and their refunds have added up to the largest count, so a key is denied below its limit.
     CountSaturated,
     /// A replica and its counts were ignored, because too many are known.
@@ -30,8 +30,8 @@ impl CapacityLoss {
     pub const ALL: &[Self] = &[
         Self::CounterEvicted,
         Self::CountMerged,
-        Self::CounterRefused,
-        Self::WindowRefused,
+        Self::CounterRejected,
+        Self::WindowRejected,
         Self::CountSaturated,
         Self::ReplicaIgnored,
         Self::MemberIgnored,
@@ -44,8 +44,8 @@ impl CapacityLoss {
         match self {
             Self::CounterEvicted => "counter_evicted",
             Self::CountMerged => "count_merged",
-            Self::CounterRefused => "counter_refused",
-            Self::WindowRefused => "window_refused",
+            Self::CounterRejected => "counter_refused",
+            Self::WindowRejected => "window_refused",
             Self::CountSaturated => "count_saturated",
             Self::ReplicaIgnored => "replica_ignored",
             Self::MemberIgnored => "member_ignored",
@@ -72,7 +72,7 @@ impl CapacityLosses {
 
     /// Returns the counters that were evicted or refused. Each rise reports a full table.
     #[must_use]
-    pub fn counters(&self) -> u64 {
-        self.total(CapacityLoss::CounterEvicted) + self.total(CapacityLoss::CounterRefused)
+    pub fn lost_counters(&self) -> u64 {
+        self.total(CapacityLoss::CounterEvicted) + self.total(CapacityLoss::CounterRejected)
     }
 }

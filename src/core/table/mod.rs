@@ -29,11 +29,11 @@ pub(crate) mod tokens;
 mod view;
 
 pub use self::counter_table::CounterTable;
-pub(super) use self::rows::{Backoff, Refusal};
+pub(super) use self::rows::{Backoff, InsertError};
 pub(crate) use self::view::RowWatcher;
 pub use self::view::{CounterStats, RowRef, RowView, TableFull};
 pub use capacity_loss::{CapacityLoss, CapacityLosses};
 pub use schedule::Policy;
-pub(super) use storage::group::Claim;
-pub(super) use storage::slot::{Ask, Offer, Taking};
-pub use tokens::Short;
+pub(super) use storage::group::GroupSource;
+pub(super) use storage::slot::{RowRequest, AdmitResult, CountMode};
+pub use tokens::Shortfall;

@@ -7,17 +7,17 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use weir_rules::{Companion, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
+use weir_rules::{CompanionKind, KeyHash, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 use super::counter_table::CounterTable;
-use super::storage::register_format::{Class, EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, level_time};
+use super::storage::register_format::{LengthClass, EPOCH_BITS, TIME_BITS, TIME_MAX, VERSION_MAX, level_full_at};
 
 /// The bans of one rule in one window take at most this part of the counter table.
-const BANS_TABLE_PART: u32 = 8;
+const BAN_ROWS_DIVISOR: u32 = 8;
 
 /// The replicated level of a bucket. Its order is the merge rule: the later epoch wins, and within it the emptier bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Level {
+pub(crate) struct BucketLevel {
     /// About the time of the last reset or new rate, in milliseconds.
     pub(crate) epoch: u64,
     pub(crate) full_at: UnixMillis,
@@ -41,50 +41,50 @@ impl Registers<'_> {
 
     /// Returns the end of the ban in `window`, unless it has passed or was lifted.
     pub(crate) fn ban_in(self, window: Window, now: UnixMillis) -> Option<UnixMillis> {
-        let value = self.read(Companion::Ban, window);
+        let value = self.read(CompanionKind::Ban, window);
         let until = UnixMillis(window.start.0.saturating_add(value)).min(window.end);
-        (value > 0 && until > now && value > self.read(Companion::Lift, window)).then_some(until)
+        (value > 0 && until > now && value > self.read(CompanionKind::Unban, window)).then_some(until)
     }
 
     /// Bans the key for `duration`. Returns false if there are too many bans.
     pub(crate) fn ban(self, duration: Duration, now: UnixMillis) -> bool {
-        let [window, _] = Class::covering(duration).windows(now);
-        let row = self.row(Companion::Ban, window);
-        let is_full = self.counters.rows_like(&row) >= self.counters.capacity() / BANS_TABLE_PART;
+        let [window, _] = LengthClass::covering(duration).windows(now);
+        let row = self.row(CompanionKind::Ban, window);
+        let is_full = self.counters.group_len(&row) >= self.counters.capacity() / BAN_ROWS_DIVISOR;
         if is_full && self.counters.find(&row).is_none() {
             return false;
         }
-        let value = (now.plus(duration).0 - window.start.0).max(self.read(Companion::Lift, window) + 1);
+        let value = (now.plus(duration).0 - window.start.0).max(self.read(CompanionKind::Unban, window) + 1);
         self.counters.raise_register(&row, value, now)
     }
 
     /// Lifts every active ban of the key.
-    pub(crate) fn lift(self, now: UnixMillis) {
+    pub(crate) fn lift_bans(self, now: UnixMillis) {
         for window in self.counters.ban_classes().windows(now) {
             if self.ban_in(window, now).is_some() {
-                let value = self.read(Companion::Ban, window);
+                let value = self.read(CompanionKind::Ban, window);
                 self.counters
-                    .raise_register(&self.row(Companion::Lift, window), value, now);
+                    .raise_register(&self.row(CompanionKind::Unban, window), value, now);
             }
         }
     }
 
     /// Returns the level of a bucket. Each class is a lower bound of it.
-    pub(crate) fn level(self, now: UnixMillis) -> Level {
+    pub(crate) fn level(self, now: UnixMillis) -> BucketLevel {
         let classes = self.counters.level_classes().in_use(now);
-        classes.fold(Level::default(), |all, class| {
+        classes.fold(BucketLevel::default(), |all, class| {
             let one = self.level_in(class, now);
-            Level {
+            BucketLevel {
                 epoch: all.epoch.max(one.epoch),
                 full_at: all.full_at.max(one.full_at),
             }
         })
     }
 
-    fn level_in(self, class: Class, now: UnixMillis) -> Level {
+    fn level_in(self, class: LengthClass, now: UnixMillis) -> BucketLevel {
         let windows = class.windows(now).into_iter().rev();
-        windows.fold(Level::default(), |earlier, window| {
-            let value = self.read(Companion::Level, window);
+        windows.fold(BucketLevel::default(), |earlier, window| {
+            let value = self.read(CompanionKind::BucketLevel, window);
             let epoch = match value >> TIME_BITS {
                 0 if value == 0 => return earlier,
                 0 => earlier.epoch,
@@ -92,8 +92,8 @@ impl Registers<'_> {
                     (window.start.0 + ((version * class.millis()) >> EPOCH_BITS)).max(earlier.epoch + 1)
                 }
             };
-            let full_at = level_time(window, value);
-            earlier.max(Level { epoch, full_at })
+            let full_at = level_full_at(window, value);
+            earlier.max(BucketLevel { epoch, full_at })
         })
     }
 
@@ -109,34 +109,34 @@ impl Registers<'_> {
     /// Records that a bucket which fills in `fill_time` is not full before `full_at`.
     pub(crate) fn lower_level(self, full_at: UnixMillis, fill_time: Duration, now: UnixMillis) {
         // Version 0.4.0 reads only the class of the fill time. A debt can outlast its window.
-        let class = Class::covering(fill_time);
+        let class = LengthClass::covering(fill_time);
         self.write_level(class, full_at, false, now);
         if full_at > class.windows(now)[0].end {
-            self.write_level(Class::covering(full_at.since(now)), full_at, false, now);
+            self.write_level(LengthClass::covering(full_at.since(now)), full_at, false, now);
         }
     }
 
-    fn write_level(self, class: Class, full_at: UnixMillis, begins_epoch: bool, now: UnixMillis) {
+    fn write_level(self, class: LengthClass, full_at: UnixMillis, begins_epoch: bool, now: UnixMillis) {
         let [window, _] = class.windows(now);
         let offset = full_at.0.saturating_sub(window.start.0);
         let time = (u128::from(offset) << TIME_BITS) / u128::from(window.end.0 - window.start.0);
         let time = u64::try_from(time).unwrap_or(TIME_MAX).clamp(1, TIME_MAX);
-        let mut version = self.read(Companion::Level, window) >> TIME_BITS;
+        let mut version = self.read(CompanionKind::BucketLevel, window) >> TIME_BITS;
         if begins_epoch {
             let elapsed = ((now.0 - window.start.0) << EPOCH_BITS) / class.millis();
             version = (version.max(elapsed) + 1).min(VERSION_MAX);
         }
-        let row = self.row(Companion::Level, window);
+        let row = self.row(CompanionKind::BucketLevel, window);
         if !self
             .counters
             .raise_register(&row, version << TIME_BITS | time, now)
         {
-            self.counters.note_overflow();
-            self.counters.levels_refused.fetch_add(1, Relaxed);
+            self.counters.record_overflow();
+            self.counters.levels_rejected.fetch_add(1, Relaxed);
         }
     }
 
-    fn row(self, kind: Companion, window: Window) -> RowKey {
+    fn row(self, kind: CompanionKind, window: Window) -> RowKey {
         RowKey {
             rule: self.rule.companion(kind),
             window,
@@ -144,7 +144,7 @@ impl Registers<'_> {
         }
     }
 
-    fn read(self, kind: Companion, window: Window) -> u64 {
+    fn read(self, kind: CompanionKind, window: Window) -> u64 {
         self.counters.register(&self.row(kind, window), self.mode)
     }
 }

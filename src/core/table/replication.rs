@@ -5,8 +5,8 @@ use std::sync::Arc;
 use weir_rules::{RowKey, RuleId, SyncMode, UnixMillis, Window};
 
 use super::counter_table::{ATTEMPTS_MAX, CounterTable};
-use super::rows::{Reading, Refusal};
-use super::storage::group::{Claim, Group};
+use super::rows::{RowSnapshot, InsertError};
+use super::storage::group::{GroupSource, Group};
 use super::view::{RowRef, RowView, TableFull};
 use crate::lease::window::size::Lease;
 
@@ -24,14 +24,14 @@ impl CounterTable {
 
     /// A snapshot of `row`, or `None` once it is gone.
     pub(crate) fn view(&self, row: RowRef) -> Option<RowView> {
-        let Reading { group, key, counts } = self.rows.read(row)?;
+        let RowSnapshot { group, key, counts } = self.rows.read(row)?;
         let (rule, window) = (group.rule, group.window);
-        let policy = self.policies.of(rule, window);
+        let policy = self.policies.get(rule, window);
         let bounded = policy.is_some_and(|policy| policy.mode == SyncMode::Bounded);
         let key = RowKey { rule, window, key };
         Some(RowView {
             key,
-            until: group.until(),
+            until: group.expiry(),
             own: counts.own,
             peers: u64::try_from(counts.peers).unwrap_or(0),
             outstanding: u64::try_from(-counts.peers).unwrap_or(0),
@@ -81,18 +81,18 @@ impl CounterTable {
     pub(crate) fn find_or_insert(&self, key: &RowKey, now: UnixMillis) -> Result<RowRef, TableFull> {
         for _ in 0..ATTEMPTS_MAX {
             let group = self
-                .group(key.rule, key.window, Claim::Peer, now)
+                .group(key.rule, key.window, GroupSource::Peer, now)
                 .ok_or(TableFull)?;
             let fingerprint = group.fingerprint(key.key);
             match self.locate_or_insert(&group, fingerprint, now) {
                 Ok(located) => {
                     // Evicted and let again in between: look once more.
-                    if let Some(row) = self.rows.reference_at(located.slot, fingerprint) {
+                    if let Some(row) = self.rows.row_ref_at(located.slot, fingerprint) {
                         return Ok(row);
                     }
                 }
-                Err(Refusal::GroupClosed) => {}
-                Err(Refusal::Full) => return Err(TableFull),
+                Err(InsertError::GroupClosed) => {}
+                Err(InsertError::Full) => return Err(TableFull),
             }
         }
         Err(TableFull)
@@ -143,7 +143,7 @@ impl CounterTable {
     /// Gives up the unused part of every explicit lease.
     pub(crate) fn revoke_leases(&self) {
         self.rows
-            .for_live_in(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
+            .visit_range(0, u32::MAX, |row| self.rows.slot(row.slot).revoke_lease());
     }
 
     /// Frees the row: its window has ended, with grace. A row that a decision is just counting in stays. In
@@ -154,23 +154,23 @@ impl CounterTable {
 
     /// Keeps rows of the windows that ended within `ends`, and of no others that are over: the wall clock passed over
     /// them, and may be set back.
-    pub(crate) fn keep_ended(&self, ends: Option<Window>) {
-        self.rows.keep_ended(ends);
+    pub(crate) fn retain_ended(&self, ends: Option<Window>) {
+        self.rows.retain_ended(ends);
     }
 
-    /// Whether the rows of a window that ended at `end` are kept: see [`CounterTable::keep_ended`].
-    pub(crate) fn keeps_ended(&self, end: UnixMillis) -> bool {
-        self.rows.keeps_ended(end)
+    /// Whether the rows of a window that ended at `end` are kept: see [`CounterTable::retain_ended`].
+    pub(crate) fn retains_ended(&self, end: UnixMillis) -> bool {
+        self.rows.retains_ended(end)
     }
 
     /// Frees the row of a window that has not begun: it was counted while the wall clock was ahead. One that may have
     /// rights stays, since its window would have none when it comes. Returns whether it is gone.
-    pub(crate) fn forget_early(&self, row: RowRef) -> bool {
-        let may_go = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
-        if may_go {
+    pub(crate) fn forget_future(&self, row: RowRef) -> bool {
+        let is_removable = self.rows.group_of(row).is_some_and(|group| !group.is_bounded());
+        if is_removable {
             self.rows.forget(row);
         }
-        may_go
+        is_removable
     }
 
     /// Forgets rows among the next `slots_max` slots whose windows ended by `ended_before`. Returns
@@ -181,18 +181,18 @@ impl CounterTable {
 
     /// Shows every live row to `visit`, in no particular order. Rows made meanwhile may be missing.
     pub(crate) fn for_each_live(&self, visit: impl FnMut(RowRef, RowView)) {
-        let _ = self.for_live_in(0, u32::MAX, visit);
+        let _ = self.visit_range(0, u32::MAX, visit);
     }
 
     /// Shows the live rows in `slots` slots from `from` on, and returns where to go on; `None` at the end of the
     /// table.
-    pub(crate) fn for_live_in(
+    pub(crate) fn visit_range(
         &self,
         from: u32,
         slots: u32,
         mut visit: impl FnMut(RowRef, RowView),
     ) -> Option<u32> {
-        self.rows.for_live_in(from, slots, |row| {
+        self.rows.visit_range(from, slots, |row| {
             if let Some(view) = self.view(row) {
                 visit(row, view);
             }

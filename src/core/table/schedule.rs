@@ -25,19 +25,19 @@ pub(crate) struct Schedule {
     /// Windows that start later have the newest policy.
     from: UnixMillis,
     /// What windows that start no later have; oldest first, and at most [`EARLIER_MAX`].
-    earlier: SmallVec<[Earlier; 1]>,
+    earlier: SmallVec<[EarlierPolicy; 1]>,
     /// The period, where windows slide: each weighs on the next.
-    pub(crate) sliding: Option<Period>,
+    pub(crate) sliding_period: Option<Period>,
     /// The period, if usage is reported: every count is replicated, and each window is kept until the next one ends.
-    pub(crate) reported: Option<Period>,
+    pub(crate) report_period: Option<Period>,
     /// Keys can have another limit than the policy.
-    pub(crate) varies: bool,
-    pub(crate) role: Role,
+    pub(crate) has_key_limits: bool,
+    pub(crate) role: RowRole,
 }
 
 /// The meaning of the rows of a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum RowRole {
     /// Admitted hits.
     Plain,
     /// Hits of which some may have been refunded, or counted beyond the limit.
@@ -52,7 +52,7 @@ pub(crate) enum Role {
 
 /// The policy of windows that start at or before `until`, and not at or before that of the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Earlier {
+struct EarlierPolicy {
     policy: Policy,
     until: UnixMillis,
 }
@@ -61,18 +61,18 @@ struct Earlier {
 /// windows of a year comes to this.
 const EARLIER_MAX: usize = 16;
 /// How long before a change a window may have ended and still be asked for: clocks differ by no more.
-const GRACE: Duration = Duration::from_secs(3600);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
 /// When a policy comes into force where bounded mode is involved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Start {
+pub(crate) struct PolicyStart {
     /// Windows that start later have it.
     pub(crate) from: UnixMillis,
     /// All nodes know of it; else those windows have the lower limit, the former or the new one.
     pub(crate) is_agreed: bool,
 }
 
-impl Start {
+impl PolicyStart {
     pub(crate) fn at(from: UnixMillis) -> Self {
         Self {
             from,
@@ -87,10 +87,10 @@ impl From<Policy> for Schedule {
             newest: policy,
             from: UnixMillis(0),
             earlier: SmallVec::new(),
-            sliding: None,
-            reported: None,
-            varies: false,
-            role: Role::Plain,
+            sliding_period: None,
+            report_period: None,
+            has_key_limits: false,
+            role: RowRole::Plain,
         }
     }
 }
@@ -101,7 +101,7 @@ impl Policy {
     }
 
     /// The higher limit of two, and the mode that promises less.
-    pub(crate) fn or_looser(self, other: Self) -> Self {
+    pub(crate) fn loosest(self, other: Self) -> Self {
         Self {
             limit: self.limit.max(other.limit),
             mode: self.mode.min(other.mode),
@@ -111,8 +111,8 @@ impl Policy {
 
 impl Schedule {
     /// Returns the period, if its rows are kept during the next window.
-    pub(crate) fn kept_period(&self) -> Option<Period> {
-        self.sliding.or(self.reported)
+    pub(crate) fn retained_period(&self) -> Option<Period> {
+        self.sliding_period.or(self.report_period)
     }
 
     /// The policy of a window that starts at `start`.
@@ -139,14 +139,14 @@ impl Schedule {
         }
         let mut next = self.clone();
         next.earlier.retain(|earlier| earlier.until < from);
-        let until_then = self.at(from);
-        if until_then != policy {
-            next.earlier.push(Earlier {
-                policy: until_then,
+        let previous = self.at(from);
+        if previous != policy {
+            next.earlier.push(EarlierPolicy {
+                policy: previous,
                 until: from,
             });
         }
-        let oldest = period.window_at(from.minus(GRACE)).start;
+        let oldest = period.window_at(from.minus(CLOCK_SKEW_MAX)).start;
         next.earlier.retain(|earlier| earlier.until >= oldest);
         if next.earlier.len() > EARLIER_MAX {
             let first = next.earlier.remove(0);
@@ -158,7 +158,7 @@ impl Schedule {
     }
 
     /// [`Schedule::change`], but where `policy` is what it comes to already.
-    pub(crate) fn change_unless_planned(&self, mut policy: Policy, start: Start, period: Period) -> Self {
+    pub(crate) fn change_if_different(&self, mut policy: Policy, start: PolicyStart, period: Period) -> Self {
         if !start.is_agreed && policy.is_bounded() {
             policy.limit = policy.limit.min(self.newest.limit);
         }
@@ -171,8 +171,8 @@ impl Schedule {
     fn change_at_once(&self, policy: Policy) -> Self {
         let mut next = self.clone();
         next.newest = policy;
-        let free = |earlier: &&mut Earlier| !earlier.policy.is_bounded();
-        for earlier in next.earlier.iter_mut().filter(free) {
+        let is_unbounded = |earlier: &&mut EarlierPolicy| !earlier.policy.is_bounded();
+        for earlier in next.earlier.iter_mut().filter(is_unbounded) {
             earlier.policy = policy;
         }
         next

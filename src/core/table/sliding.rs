@@ -14,15 +14,15 @@ use super::view::{RowRef, RowView};
 
 /// The hits that one window counted for a key.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Usage {
+pub(crate) struct WindowUsage {
     pub(crate) hits: u64,
     /// Milliseconds from the start of the window to the last hit; zero if unknown.
-    pub(crate) last_hit: u64,
+    pub(crate) last_hit_ms: u64,
 }
 
 /// A request under a sliding limit.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Request {
+pub(crate) struct SlidingRequest {
     pub(crate) limit: u64,
     pub(crate) cost: u64,
 }
@@ -32,12 +32,12 @@ pub(crate) struct Request {
 /// Requests are discrete, so the weighted count can be up to one request too high, which would deny a client below the
 /// rate. Always subtracting that request would let a limit of 1 admit two around a window boundary. The time of the last
 /// hit decides.
-pub(crate) fn carried(previous: Usage, request: Request, window: Window, now: UnixMillis) -> u64 {
+pub(crate) fn carryover(previous: WindowUsage, request: SlidingRequest, window: Window, now: UnixMillis) -> u64 {
     let length = length(window);
     let left = window.end.0.saturating_sub(now.0).min(length);
     let weighted = scale_up(previous.hits, left, length);
     // The most hits within the last period that a client at the permitted rate can have made.
-    let overlap = (previous.last_hit.min(length) + left).saturating_sub(length);
+    let overlap = (previous.last_hit_ms.min(length) + left).saturating_sub(length);
     let at_rate = scale_up(request.limit, overlap, length);
     at_rate.clamp(
         weighted.saturating_sub(discount(previous, request, length)),
@@ -46,9 +46,9 @@ pub(crate) fn carried(previous: Usage, request: Request, window: Window, now: Un
 }
 
 /// Returns the most that the weighted count may be lowered: nothing if the `previous` hits came faster than the rate.
-fn discount(previous: Usage, request: Request, length: u64) -> u64 {
+fn discount(previous: WindowUsage, request: SlidingRequest, length: u64) -> u64 {
     // The time of the last hit is stored rounded down.
-    let last_hit = previous.last_hit + length / LAST_HIT_MAX;
+    let last_hit = previous.last_hit_ms + length / LAST_HIT_MAX;
     let is_at_rate = previous.hits <= scale_up(request.limit, last_hit, length).saturating_add(request.cost);
     if is_at_rate { request.cost } else { 0 }
 }
@@ -66,29 +66,29 @@ fn scale_up(hits: u64, part: u64, whole: u64) -> u64 {
 
 /// The usage of a window and of the one before it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Counted {
-    pub(crate) previous: Usage,
-    pub(crate) current: Usage,
+pub(crate) struct UsagePair {
+    pub(crate) previous: WindowUsage,
+    pub(crate) current: WindowUsage,
 }
 
 /// The first moment at which `hits` more fit under `limit`, if nobody else counts any until then. `next` is the window
 /// after `window`.
-pub(crate) fn fits_at(limit: u64, hits: u64, counted: Counted, window: Window, next: Window) -> UnixMillis {
-    let request = Request { limit, cost: hits };
-    match limit.checked_sub(counted.current.hits.saturating_add(hits)) {
-        Some(room) => decayed(counted.previous, request, room, window),
-        None => decayed(counted.current, request, limit.saturating_sub(hits), next),
+pub(crate) fn fits_at(limit: u64, hits: u64, usage: UsagePair, window: Window, next: Window) -> UnixMillis {
+    let request = SlidingRequest { limit, cost: hits };
+    match limit.checked_sub(usage.current.hits.saturating_add(hits)) {
+        Some(room) => decayed_at(usage.previous, request, room, window),
+        None => decayed_at(usage.current, request, limit.saturating_sub(hits), next),
     }
 }
 
-/// The first moment of `window` at which [`carried`] is at most `room`.
-fn decayed(previous: Usage, request: Request, room: u64, window: Window) -> UnixMillis {
+/// The first moment of `window` at which [`carryover`] is at most `room`.
+fn decayed_at(previous: WindowUsage, request: SlidingRequest, room: u64, window: Window) -> UnixMillis {
     let length = length(window);
     let span = |hits: u64, of: u64| {
         let span = u128::from(hits) * u128::from(length) / u128::from(of.max(1));
         u64::try_from(span).unwrap_or(u64::MAX).min(length)
     };
-    let weighs = |hits| {
+    let time_to_decay = |hits| {
         if previous.hits <= hits {
             0
         } else {
@@ -96,11 +96,11 @@ fn decayed(previous: Usage, request: Request, room: u64, window: Window) -> Unix
         }
     };
     let at_rate = previous
-        .last_hit
+        .last_hit_ms
         .min(length)
         .saturating_sub(span(room, request.limit));
     UnixMillis(
-        window.start.0 + weighs(room).min(weighs(room + discount(previous, request, length)).max(at_rate)),
+        window.start.0 + time_to_decay(room).min(time_to_decay(room + discount(previous, request, length)).max(at_rate)),
     )
 }
 
@@ -117,7 +117,7 @@ fn last_hit_unit(window: Window) -> u64 {
 impl CounterTable {
     /// All that is known to be counted for `key` in `group`. A key whose row was evicted counts as much as a new row
     /// would: it may be denied a little early, never late.
-    pub(crate) fn counted(&self, group: &Group, key: KeyHash, mode: SyncMode) -> Usage {
+    pub(crate) fn usage(&self, group: &Group, key: KeyHash, mode: SyncMode) -> WindowUsage {
         let (row, counts) = self.peek(group, group.fingerprint(key));
         let (rule, window) = (group.rule, group.window);
         let hits = if mode == SyncMode::Local {
@@ -125,9 +125,9 @@ impl CounterTable {
         } else {
             counts.total()
         };
-        Usage {
-            hits: hits.saturating_sub(self.refunded(&RowKey { rule, window, key })),
-            last_hit: row.map_or(0, |row| self.last_hit(row, group.window)),
+        WindowUsage {
+            hits: hits.saturating_sub(self.refunded_hits(&RowKey { rule, window, key })),
+            last_hit_ms: row.map_or(0, |row| self.last_hit(row, group.window)),
         }
     }
 
@@ -138,39 +138,39 @@ impl CounterTable {
     }
 
     /// All that is known to count against the limit of a row at `now`: where windows slide, the one before weighs on it.
-    pub(crate) fn weight(&self, view: &RowView, now: UnixMillis) -> u64 {
+    pub(crate) fn weighted_hits(&self, view: &RowView, now: UnixMillis) -> u64 {
         let total = view.own.saturating_add(view.peers);
-        let total = self.net(&view.key, total);
+        let total = self.net_hits(&view.key, total);
         if !view.slides() {
             return total;
         }
-        total.saturating_add(self.carried(&view.key, now))
+        total.saturating_add(self.carryover(&view.key, now))
     }
 
     /// Hits of the window before that still count at `now` in the one of `key`: see `sliding`.
-    pub(crate) fn carried(&self, key: &RowKey, now: UnixMillis) -> u64 {
-        self.carried_for(key, 1, now)
+    pub(crate) fn carryover(&self, key: &RowKey, now: UnixMillis) -> u64 {
+        self.carryover_for(key, 1, now)
     }
 
-    /// [`CounterTable::carried`] for a request of this `cost`.
-    pub(crate) fn carried_for(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
+    /// [`CounterTable::carryover`] for a request of this `cost`.
+    pub(crate) fn carryover_for(&self, key: &RowKey, cost: u64, now: UnixMillis) -> u64 {
         let Some(window) = self.policies.window_before(key.rule, key.window) else {
             return 0;
         };
         let stated = self.stated_limit(key);
         let key = &self.parent(key).unwrap_or(*key);
-        let policy = self.policies.of(key.rule, window);
+        let policy = self.policies.get(key.rule, window);
         let mode = policy.map_or(SyncMode::default(), |policy| policy.mode);
         let group = self.find_group(key.rule, window);
-        let client = self.present_key(key.rule, window, key.key);
-        let previous = group.map_or_else(Usage::default, |group| self.counted(&group, client, mode));
-        let usual = || Some(self.policies.of(key.rule, key.window)?.limit);
+        let client = self.current_key(key.rule, window, key.key);
+        let previous = group.map_or_else(WindowUsage::default, |group| self.usage(&group, client, mode));
+        let usual = || Some(self.policies.get(key.rule, key.window)?.limit);
         let limit = stated.or_else(usual).unwrap_or(0);
-        carried(previous, Request { limit, cost }, key.window, now)
+        carryover(previous, SlidingRequest { limit, cost }, key.window, now)
     }
 
     /// Records that the row in `slot`, of the sliding `window`, counted a hit at `now`.
-    pub(crate) fn note_hit(&self, slot: u32, window: Window, now: UnixMillis) {
+    pub(crate) fn record_hit(&self, slot: u32, window: Window, now: UnixMillis) {
         let elapsed = now.min(window.end).0.saturating_sub(window.start.0);
         self.rows
             .slot(slot)
@@ -200,21 +200,21 @@ mod tests {
         }
     }
 
-    fn usage(hits: u64, last_hit: u64) -> Usage {
-        Usage { hits, last_hit }
+    fn usage(hits: u64, last_hit: u64) -> WindowUsage {
+        WindowUsage { hits, last_hit_ms: last_hit }
     }
 
     /// Admits `hits` if they fit, as a limiter does.
-    fn admit(counts: &mut [Usage], limit: u64, hits: u64, now: u64) -> bool {
+    fn admit(counts: &mut [WindowUsage], limit: u64, hits: u64, now: u64) -> bool {
         let at = (now / LENGTH) as usize;
-        let previous = if at == 0 { Usage::default() } else { counts[at - 1] };
-        let carried = carried(
+        let previous = if at == 0 { WindowUsage::default() } else { counts[at - 1] };
+        let carryover = carryover(
             previous,
-            Request { limit, cost: hits },
+            SlidingRequest { limit, cost: hits },
             window(now / LENGTH),
             UnixMillis(now),
         );
-        let fits = counts[at].hits + carried + hits <= limit;
+        let fits = counts[at].hits + carryover + hits <= limit;
         if fits {
             counts[at] = usage(counts[at].hits + hits, now % LENGTH);
         }
@@ -224,9 +224,9 @@ mod tests {
     #[test]
     fn the_window_before_counts_by_its_part_within_a_period() {
         let at = |now| {
-            carried(
+            carryover(
                 usage(10, LENGTH),
-                Request { limit: 10, cost: 1 },
+                SlidingRequest { limit: 10, cost: 1 },
                 window(1),
                 UnixMillis(now),
             )
@@ -242,9 +242,9 @@ mod tests {
         };
         let most = 1_000_000_000_000;
         assert_eq!(
-            carried(
+            carryover(
                 usage(most, year.end.0),
-                Request { limit: most, cost: 1 },
+                SlidingRequest { limit: most, cost: 1 },
                 year,
                 UnixMillis(15_811_200_000)
             ),
@@ -255,7 +255,7 @@ mod tests {
     #[test]
     fn a_limit_of_one_admits_the_next_hit_exactly_one_period_later() {
         for last_hit in [0, 1, 400, 999] {
-            let mut counts = [usage(1, last_hit), Usage::default()];
+            let mut counts = [usage(1, last_hit), WindowUsage::default()];
             assert!(!admit(&mut counts, 1, 1, last_hit + LENGTH - 1));
             assert!(admit(&mut counts, 1, 1, last_hit + LENGTH));
         }
@@ -268,7 +268,7 @@ mod tests {
             limit in 1u64..60,
             requests in proptest::collection::vec((0u64..400, 1u64..4), 1..400),
         ) {
-            let mut counts = vec![Usage::default(); 400];
+            let mut counts = vec![WindowUsage::default(); 400];
             let mut admitted: Vec<(u64, u64)> = Vec::new();
             let mut now = 0;
             for (pause, hits) in requests {
@@ -295,7 +295,7 @@ mod tests {
             (limit, cost) in (1u64..60, prop_oneof![Just(1), 2u64..50]).prop_map(|(requests, cost)| (requests * cost, cost)),
             pauses in proptest::collection::vec(prop_oneof![Just(0), 0u64..5, 0..LENGTH], 1..190),
         ) {
-            let mut counts = vec![Usage::default(); 400];
+            let mut counts = vec![WindowUsage::default(); 400];
             let mut now = 0;
             for pause in pauses {
                 now += (LENGTH * cost).div_ceil(limit) + pause;
@@ -314,11 +314,11 @@ mod tests {
             let (previous, current) = (usage(previous, last_hit), usage(current, last_hit.min(elapsed)));
             let now = LENGTH + elapsed;
             let fits = |at: u64| {
-                let mut counts = [previous, current, Usage::default(), Usage::default()];
+                let mut counts = [previous, current, WindowUsage::default(), WindowUsage::default()];
                 admit(&mut counts, limit, hits, at)
             };
             prop_assume!(!fits(now));
-            let at = fits_at(limit, hits, Counted { previous, current }, window(1), window(2)).0;
+            let at = fits_at(limit, hits, UsagePair { previous, current }, window(1), window(2)).0;
             prop_assert!(at > now && fits(at) && !fits(at - 1), "{at}");
         }
     }

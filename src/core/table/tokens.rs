@@ -16,7 +16,7 @@ use crate::bounded::share_source::{NoShares, Shares};
 
 /// A row that holds too few rights for a request, while the limit is not known to be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Short {
+pub struct Shortfall {
     /// The row.
     pub row: RowRef,
     /// All that the request wants of the row, what this replica could give it included.
@@ -25,59 +25,59 @@ pub struct Short {
 
 /// Most rows that wait to be taken by replication. A request asks for a row or two and then waits some
 /// milliseconds, so this is a thousand waiting requests and more.
-const WANTED_MAX: usize = 4096;
+const SHORTFALLS_MAX: usize = 4096;
 /// Most rows that are remembered for having been made before their share was known: those of the requests that
 /// arrive while the roster decides, which takes it a millisecond as a rule.
 const UNDECIDED_MAX: usize = 4096;
 
 /// What a row begins with.
 #[derive(Clone, Copy)]
-pub(super) struct FirstShare {
+pub(super) struct InitialShare {
     pub(super) hits: u64,
     /// Nothing is to come but what peers grant.
     pub(super) is_decided: bool,
 }
 
-impl FirstShare {
+impl InitialShare {
     /// That of a row whose window is over.
-    pub(super) const NOTHING: Self = Self {
+    pub(super) const EMPTY: Self = Self {
         hits: 0,
         is_decided: true,
     };
 }
 
 /// What rows with rights have in common.
-pub(super) struct Rights {
+pub(super) struct TokenState {
     shares: ArcSwap<Box<dyn Shares>>,
     /// Counts the times that shares may have risen.
     round: AtomicU64,
-    wanted: ArrayQueue<Short>,
+    shortfalls: ArrayQueue<Shortfall>,
     /// Rows that were made before this replica had a share of their window.
     undecided: ArrayQueue<RowRef>,
     /// Windows that start later than this have all such rows in that list.
     all_listed_after: AtomicU64,
 }
 
-impl Default for Rights {
+impl Default for TokenState {
     fn default() -> Self {
         Self {
             shares: ArcSwap::from_pointee(Box::new(NoShares)),
             round: AtomicU64::new(0),
-            wanted: ArrayQueue::new(WANTED_MAX),
+            shortfalls: ArrayQueue::new(SHORTFALLS_MAX),
             undecided: ArrayQueue::new(UNDECIDED_MAX),
             all_listed_after: AtomicU64::new(0),
         }
     }
 }
 
-impl Rights {
+impl TokenState {
     /// What the row of `key` begins with, as far as is known.
-    pub(super) fn first_share(&self, limit: u64, key: KeyHash, window: Window) -> FirstShare {
+    pub(super) fn initial_share(&self, limit: u64, key: KeyHash, window: Window) -> InitialShare {
         let shares = self.shares.load();
         // In this order: a share that is decided in between is missing in nothing but the list.
         let is_decided = shares.is_decided(window.start);
         let hits = shares.share(limit, key, window);
-        FirstShare { hits, is_decided }
+        InitialShare { hits, is_decided }
     }
 
     /// Shares may have risen: whoever makes a row at this time asks for its share once more.
@@ -91,14 +91,14 @@ impl Rights {
     }
 
     /// Remembers that `row`, of a window that starts at `start`, was made before its share was known.
-    pub(super) fn note_undecided(&self, row: RowRef, start: UnixMillis) {
+    pub(super) fn record_undecided(&self, row: RowRef, start: UnixMillis) {
         if self.undecided.push(row).is_err() {
-            self.note_unlisted(start);
+            self.record_unlisted(start);
         }
     }
 
-    /// As [`Rights::note_undecided`], for a row that is to take no room in the list.
-    fn note_unlisted(&self, start: UnixMillis) {
+    /// As [`TokenState::record_undecided`], for a row that is to take no room in the list.
+    fn record_unlisted(&self, start: UnixMillis) {
         self.all_listed_after.fetch_max(start.0, SeqCst);
     }
 
@@ -108,53 +108,53 @@ impl Rights {
     }
 
     /// Whether all rows of windows that start at `start` were in the list whose shares were not known.
-    fn lists_all(&self, start: UnixMillis) -> bool {
+    fn is_list_complete(&self, start: UnixMillis) -> bool {
         start.0 > self.all_listed_after.load(SeqCst)
     }
 }
 
 impl CounterTable {
     /// Says from now on what shares rows begin with: none, until this is called. Rows that exist are told
-    /// by [`CounterTable::reassess`].
+    /// by [`CounterTable::apply_shares`].
     pub(crate) fn set_shares(&self, shares: Box<dyn Shares>) {
-        self.rights.shares.store(shares.into());
+        self.tokens.shares.store(shares.into());
     }
 
     /// Whether this replica has a share of windows that start at `start`.
-    pub(crate) fn is_decided(&self, start: UnixMillis) -> bool {
-        self.rights.shares.load().is_decided(start)
+    pub(crate) fn has_share(&self, start: UnixMillis) -> bool {
+        self.tokens.shares.load().is_decided(start)
     }
 
     /// Raises the rows that were made before this replica had a share of the windows that start at `start`, to
     /// what `allowance` says of each, and wakes who waits for them. Called after [`Shares`] began to answer for
     /// these windows. No row is missed: one that is being made asks [`Shares`] once more.
-    pub(crate) fn reassess(&self, start: UnixMillis, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
+    pub(crate) fn apply_shares(&self, start: UnixMillis, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
         // A row that this misses was listed after the round began, and its maker asks again.
-        self.rights.begin_round();
+        self.tokens.begin_round();
         let mut raise = |row: RowRef, view: &RowView| {
             if view.bounded && view.key.window.start == start {
                 self.raise_and_wake(row, view.allowance, allowance(row, view));
             }
         };
-        for row in self.rights.take_undecided() {
+        for row in self.tokens.take_undecided() {
             let Some(view) = self.view(row) else { continue };
             raise(row, &view);
             // Those of a window that began before, and was not decided, may be so for its whole length: they are
             // looked for if it is, and take no room from others until then.
             if view.key.window.start > start {
-                self.rights.note_undecided(row, view.key.window.start);
+                self.tokens.record_undecided(row, view.key.window.start);
             } else if view.key.window.start < start {
-                self.rights.note_unlisted(view.key.window.start);
+                self.tokens.record_unlisted(view.key.window.start);
             }
         }
-        if !self.rights.lists_all(start) {
+        if !self.tokens.is_list_complete(start) {
             self.for_each_live(|row, view| raise(row, &view));
         }
     }
 
     /// Raises every bounded row to what `allowance` says of it, and wakes who waits for it.
-    pub(crate) fn reassess_all(&self, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
-        self.rights.begin_round();
+    pub(crate) fn apply_all_shares(&self, mut allowance: impl FnMut(RowRef, &RowView) -> u64) {
+        self.tokens.begin_round();
         self.for_each_live(|row, view| {
             if view.bounded {
                 self.raise_and_wake(row, view.allowance, allowance(row, &view));
@@ -177,11 +177,11 @@ impl CounterTable {
         self.rows.raise_allowance(row, to);
     }
 
-    /// Gives away up to `want` of the rights left to `row`, and returns how many: `None` once it is gone. They
+    /// Gives away up to `push_shortfall` of the rights left to `row`, and returns how many: `None` once it is gone. They
     /// are consumed here and now, and the row is handed out by [`CounterTable::take_changed`]; the grant may be
     /// sent at any later time, or be lost, and the limit still holds.
-    pub(crate) fn take_rights(&self, row: RowRef, want: u64) -> Option<u64> {
-        let given = self.rows.slot_of(row)?.give(row.epoch, want)?;
+    pub(crate) fn take_tokens(&self, row: RowRef, amount: u64) -> Option<u64> {
+        let given = self.rows.slot_of(row)?.take_tokens(row.epoch, amount)?;
         if given > 0 {
             self.mark_changed(row.slot);
         }
@@ -200,13 +200,13 @@ impl CounterTable {
     /// that this replica gave away, at least 0. Unlike [`CounterTable::store_peers`] it may lower it, since rights
     /// that were given away are not spent yet.
     pub(crate) fn replace_peers(&self, row: RowRef, sum: u64) {
-        self.replace_peers_less(row, sum, 0);
+        self.replace_peers_net(row, sum, 0);
     }
 
     /// [`CounterTable::replace_peers`] with the two apart: what the peers are known to have `spent`, and what this
     /// replica has `given` away. More may have been given than was spent; the difference is what
     /// [`RowView::outstanding`] shows, and decisions know that it is not used up.
-    pub(crate) fn replace_peers_less(&self, row: RowRef, spent: u64, given: u64) {
+    pub(crate) fn replace_peers_net(&self, row: RowRef, spent: u64, given: u64) {
         let most = |hits: u64| i64::try_from(hits).unwrap_or(i64::MAX);
         if let Some(slot) = self.rows.slot_of(row) {
             slot.replace_peers(row.epoch, most(spent) - most(given));
@@ -214,14 +214,14 @@ impl CounterTable {
     }
 
     /// Puts `short` in the list of wanted rows; false when that is full.
-    pub(crate) fn want(&self, short: Short) -> bool {
-        self.rights.wanted.push(short).is_ok()
+    pub(crate) fn push_shortfall(&self, shortfall: Shortfall) -> bool {
+        self.tokens.shortfalls.push(shortfall).is_ok()
     }
 
-    /// The next row that a request found [`Short`]; several requests may have.
-    pub(crate) fn take_wanted(&self) -> Option<Short> {
+    /// The next row that a request found [`Shortfall`]; several requests may have.
+    pub(crate) fn pop_shortfall(&self) -> Option<Shortfall> {
         // Each is looked at once, so rows that are gone hold up nobody for long.
-        let mut wanted = std::iter::from_fn(|| self.rights.wanted.pop());
-        wanted.find(|short| self.rows.slot_of(short.row).is_some())
+        let mut queued = std::iter::from_fn(|| self.tokens.shortfalls.pop());
+        queued.find(|shortfall| self.rows.slot_of(shortfall.row).is_some())
     }
 }

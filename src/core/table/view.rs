@@ -47,7 +47,7 @@ pub struct RowView {
     /// Whether its rule is in bounded mode.
     pub bounded: bool,
     /// The most that `own` may come to in bounded mode: this replica's share and the grants it received. What a
-    /// fallback admitted ([`weir_rules::WithoutShare`]) may be more.
+    /// fallback admitted ([`weir_rules::NoSharePolicy`]) may be more.
     pub allowance: u64,
 }
 

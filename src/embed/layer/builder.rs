@@ -8,10 +8,10 @@ use http::header::HOST;
 use http::request::Parts;
 use ipnet::IpNet;
 use weir_config::ClientIpHeader;
-use weir_core::{CountBy, Missing, Who};
+use weir_core::{CountBy, MissingPolicy, Selector};
 
 use super::RateLimitLayer;
-use super::charges::{Charger, Extractor, KeySource, LayerRule};
+use super::charges::{ChargeExtractor, Extractor, KeySource, LayerRule};
 use crate::node::Node;
 use crate::{Error, RateLimiter};
 
@@ -21,10 +21,10 @@ pub struct LayerBuilder {
     node: Arc<Node>,
     rules: Vec<String>,
     /// The rule, its key function, and a replacement for its `missing`.
-    keys: Vec<(String, Extractor<Option<String>>, Option<Missing>)>,
+    keys: Vec<(String, Extractor<Option<String>>, Option<MissingPolicy>)>,
     trusted_proxies: Vec<String>,
     allowlist: Vec<String>,
-    charger: Charger,
+    charger: ChargeExtractor,
 }
 
 impl RateLimiter {
@@ -43,7 +43,7 @@ impl RateLimiter {
             keys: Vec::new(),
             trusted_proxies: Vec::new(),
             allowlist: Vec::new(),
-            charger: Charger::default(),
+            charger: ChargeExtractor::default(),
         }
     }
 }
@@ -53,7 +53,7 @@ impl LayerBuilder {
     ///
     /// It is required for an allowlist, and for a rule that counts by `ip` or falls back to it when its key is missing.
     pub fn client_ip(mut self, address: impl Fn(&Parts) -> Option<IpAddr> + Send + Sync + 'static) -> Self {
-        self.charger.peer = Some(Box::new(address));
+        self.charger.peer_ip = Some(Box::new(address));
         self
     }
 
@@ -98,7 +98,7 @@ impl LayerBuilder {
         key: impl Fn(&Parts) -> Option<String> + Send + Sync + 'static,
     ) -> Self {
         self.keys
-            .push((rule.to_owned(), Box::new(key), Some(Missing::Deny)));
+            .push((rule.to_owned(), Box::new(key), Some(MissingPolicy::Deny)));
         self
     }
 
@@ -146,7 +146,7 @@ impl LayerBuilder {
                 "call `trusted_proxies`",
             ));
         }
-        self.charger.trusted = self.networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
+        self.charger.trusted_proxies = self.networks("LayerBuilder::trusted_proxies", &self.trusted_proxies)?;
         if !self.allowlist.is_empty() {
             let networks = self.networks("LayerBuilder::allowlist", &self.allowlist)?;
             self.charger.allowlist = Some(networks.into_iter().collect());
@@ -181,9 +181,9 @@ impl LayerBuilder {
         let needs_address = match source {
             KeySource::Address => true,
             KeySource::Constant(_) => false,
-            KeySource::Header(_) | KeySource::Function(_) => missing == Missing::Ip,
+            KeySource::Header(_) | KeySource::Function(_) => missing == MissingPolicy::Ip,
         };
-        if needs_address && self.charger.peer.is_none() {
+        if needs_address && self.charger.peer_ip.is_none() {
             return unsupported(match source {
                 KeySource::Address => "call `LayerBuilder::client_ip`",
                 _ => {
@@ -205,7 +205,7 @@ impl LayerBuilder {
     fn networks(&self, method: &'static str, texts: &[String]) -> Result<Vec<IpNet>, Error> {
         let mut networks = Vec::new();
         for text in texts {
-            if self.charger.peer.is_none() {
+            if self.charger.peer_ip.is_none() {
                 return Err(Error::invalid(
                     method,
                     "the client address is unknown",
@@ -213,7 +213,7 @@ impl LayerBuilder {
                 ));
             }
             match text.parse() {
-                Ok(who @ (Who::Network(_) | Who::Private)) => networks.extend(who.networks()),
+                Ok(selector @ (Selector::Network(_) | Selector::Private)) => networks.extend(selector.networks()),
                 _ => {
                     let remedy = "use an IP address, a CIDR range such as `10.0.0.0/8`, or `private`";
                     return Err(Error::invalid(

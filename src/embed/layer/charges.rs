@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use weir_config::ClientIpHeader;
 use weir_config::request::client_ip::{client_ip, hops, is_trusted};
 use weir_core::decide::{Charge, Limiter, Networks};
-use weir_core::{Hits, KeyHash, Missing, Rule};
+use weir_core::{Hits, KeyHash, MissingPolicy, Rule};
 use weir_telemetry::clock::wall_clock;
 
 use crate::rule::KeyedRule;
@@ -23,10 +23,10 @@ pub(super) type Extractor<T> = Box<dyn Fn(&Parts) -> T + Send + Sync>;
 
 /// The rules and options of a layer.
 #[derive(Default)]
-pub(super) struct Charger {
+pub(super) struct ChargeExtractor {
     pub(super) rules: Vec<LayerRule>,
-    pub(super) peer: Option<Extractor<Option<IpAddr>>>,
-    pub(super) trusted: Vec<IpNet>,
+    pub(super) peer_ip: Option<Extractor<Option<IpAddr>>>,
+    pub(super) trusted_proxies: Vec<IpNet>,
     pub(super) header: ClientIpHeader,
     pub(super) allowlist: Option<Networks>,
     pub(super) is_skipped: Option<Extractor<bool>>,
@@ -39,7 +39,7 @@ pub(super) struct Charger {
 pub(super) struct LayerRule {
     pub(super) keyed: Arc<KeyedRule>,
     pub(super) source: KeySource,
-    pub(super) missing: Missing,
+    pub(super) missing: MissingPolicy,
 }
 
 pub(super) enum KeySource {
@@ -50,16 +50,16 @@ pub(super) enum KeySource {
 }
 
 /// The reason why a request cannot be counted.
-pub(super) enum NoKey {
+pub(super) enum MissingKey {
     /// The key is absent or ambiguous, and the rule has `missing: deny`.
     Value,
     /// The application did not supply the client address.
     Address,
 }
 
-impl Charger {
+impl ChargeExtractor {
     /// Returns one charge for each rule that applies to `request`.
-    pub(super) fn charges(&self, limiter: &Limiter, request: &Parts) -> Result<Charges, NoKey> {
+    pub(super) fn charges(&self, limiter: &Limiter, request: &Parts) -> Result<Charges, MissingKey> {
         let mut charges = Charges::new();
         let address = LazyCell::new(|| self.client_address(request));
         let is_allowed = |list: &Networks| {
@@ -85,7 +85,7 @@ impl Charger {
             let tier = tier.as_ref().and_then(|name| rule.keyed.tiers.get(name));
             let tier = tier.unwrap_or(&rule.keyed.base);
             let charge = Charge {
-                rule: tier.place,
+                rule: tier.index,
                 key,
                 hits: tier.rule.hits,
             };
@@ -96,13 +96,13 @@ impl Charger {
     }
 
     fn client_address(&self, request: &Parts) -> Option<IpAddr> {
-        let peer = self.peer.as_ref()?(request)?;
-        Some(client_ip(peer, &request.headers, &self.trusted, self.header))
+        let peer = self.peer_ip.as_ref()?(request)?;
+        Some(client_ip(peer, &request.headers, &self.trusted_proxies, self.header))
     }
 
     /// Returns whether `address` is a proxy that stands in for a client whose forwarded address is unreadable.
     fn hides_client(&self, address: IpAddr, request: &Parts) -> bool {
-        is_trusted(address, &self.trusted) && hops(&request.headers, self.header).any(|hop| hop.is_none())
+        is_trusted(address, &self.trusted_proxies) && hops(&request.headers, self.header).any(|hop| hop.is_none())
     }
 
     fn tier_of(&self, request: &Parts) -> Option<String> {
@@ -120,14 +120,14 @@ impl Charger {
     }
 
     #[cold]
-    fn missing_address(&self) -> NoKey {
+    fn missing_address(&self) -> MissingKey {
         if !self.has_logged_missing_address.swap(true, Relaxed) {
             weir_telemetry::log::error!(
                 "rejecting requests because the `client_ip` function of the layer returned no address; with axum, serve \
                  `into_make_service_with_connect_info`"
             );
         }
-        NoKey::Address
+        MissingKey::Address
     }
 }
 
@@ -136,8 +136,8 @@ impl LayerRule {
     fn key(
         &self,
         request: &Parts,
-        address: impl FnOnce() -> Result<IpAddr, NoKey>,
-    ) -> Result<Option<KeyHash>, NoKey> {
+        address: impl FnOnce() -> Result<IpAddr, MissingKey>,
+    ) -> Result<Option<KeyHash>, MissingKey> {
         let is_absent = match &self.source {
             KeySource::Address => return Ok(Some(self.keyed.address_key(address()?))),
             KeySource::Constant(key) => return Ok(Some(*key)),
@@ -157,9 +157,9 @@ impl LayerRule {
             }
         };
         match self.missing {
-            Missing::Deny => Err(NoKey::Value),
-            Missing::Skip if is_absent => Ok(None),
-            Missing::Ip | Missing::Skip => Ok(Some(self.keyed.address_key(address()?))),
+            MissingPolicy::Deny => Err(MissingKey::Value),
+            MissingPolicy::Skip if is_absent => Ok(None),
+            MissingPolicy::Ip | MissingPolicy::Skip => Ok(Some(self.keyed.address_key(address()?))),
         }
     }
 }

@@ -5,14 +5,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_core::HeaderSettings;
-use weir_core::decide::headers::{self, FieldSink};
+use weir_core::decide::headers::{self, HeaderSink};
 use weir_core::decide::{Decision, HeaderNames};
 
 use super::charges::LayerRule;
 use crate::node::Node;
 
 /// The header names of the rules, and the values that are the same in every response.
-pub(super) struct Headers {
+pub(super) struct HeaderWriter {
     names: Arc<HeaderNames>,
     settings: HeaderSettings,
     /// The configured limits of the layer's rules.
@@ -24,7 +24,7 @@ struct Sink<'a> {
     map: &'a mut HeaderMap,
 }
 
-impl Headers {
+impl HeaderWriter {
     pub(super) fn new(node: &Node, rules: &[LayerRule]) -> Self {
         let limits = rules.iter().flat_map(|rule| &rule.keyed.base.rule.windows);
         let limits = limits.filter_map(|limit| limit.cost_max());
@@ -37,11 +37,11 @@ impl Headers {
 
     pub(super) fn add(&self, decision: &Decision, map: &mut HeaderMap) {
         let limits = &self.limits;
-        headers::tell(decision, &self.names, self.settings, &mut Sink { limits, map });
+        headers::write_headers(decision, &self.names, self.settings, &mut Sink { limits, map });
     }
 }
 
-impl FieldSink for Sink<'_> {
+impl HeaderSink for Sink<'_> {
     fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
         self.map.set(name, value);
     }

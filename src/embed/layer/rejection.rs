@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{Response, StatusCode};
-use weir_core::{DeniedAnswer, Rule};
+use weir_core::{DenialResponse, Rule};
 use weir_node::http::grpc;
 use weir_node::http::retry_hint::retry_hint;
 
@@ -16,7 +16,7 @@ use crate::Decision;
 #[derive(Debug)]
 pub struct Rejection<'a> {
     request: &'a Parts,
-    answer: Arc<DeniedAnswer>,
+    template: Arc<DenialResponse>,
     denial: Option<(&'a str, Decision)>,
 }
 
@@ -25,21 +25,21 @@ impl<'a> Rejection<'a> {
     pub(super) fn denied(request: &'a Parts, rule: &'a Rule, decision: Decision) -> Self {
         Self {
             request,
-            answer: Arc::clone(&rule.options.denied),
+            template: Arc::clone(&rule.options.denied),
             denial: Some((&rule.name, decision)),
         }
     }
 
     /// For a request that could not be decided.
     pub(super) fn undecided(request: &'a Parts, status: StatusCode, message: &str) -> Self {
-        let answer = DeniedAnswer {
+        let answer = DenialResponse {
             status,
             message: message.to_owned(),
-            ..DeniedAnswer::default()
+            ..DenialResponse::default()
         };
         Self {
             request,
-            answer: Arc::new(answer),
+            template: Arc::new(answer),
             denial: None,
         }
     }
@@ -53,13 +53,13 @@ impl<'a> Rejection<'a> {
     /// Returns the status that [`RateLimitLayer`](super::RateLimitLayer) lists for the cause.
     #[must_use]
     pub fn status(&self) -> StatusCode {
-        self.answer.status
+        self.template.status
     }
 
     /// Returns a sentence for the client: the rule's `denied.message`, or the reason why there is no decision.
     #[must_use]
     pub fn message(&self) -> &str {
-        &self.answer.message
+        &self.template.message
     }
 
     /// Returns the name of the rule that denied the request, as `RULE/TIER` for a tier.
@@ -78,7 +78,7 @@ impl<'a> Rejection<'a> {
     pub fn response<B>(&self, body: B) -> Response<B> {
         let mut response = Response::new(body);
         *response.status_mut() = self.status();
-        if let Some(content_type) = &self.answer.content_type {
+        if let Some(content_type) = &self.template.content_type {
             response.headers_mut().insert(CONTENT_TYPE, content_type.clone());
         }
         response
@@ -88,12 +88,12 @@ impl<'a> Rejection<'a> {
     pub(super) fn respond<B: Default>(&self, handler: &impl Handler<B>) -> Response<B> {
         let mut response = if grpc::is_grpc(&self.request.headers) {
             let mut response = Response::default();
-            grpc::tell(&mut response, self.status(), self.message());
+            grpc::set_error(&mut response, self.status(), self.message());
             response
         } else {
             handler.handle(self)
         };
-        response.headers_mut().extend(self.answer.headers.iter().cloned());
+        response.headers_mut().extend(self.template.headers.iter().cloned());
         response
     }
 

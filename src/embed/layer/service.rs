@@ -13,11 +13,11 @@ use tower_layer::Layer;
 use tower_service::Service;
 use weir_core::decide::{self, Charge};
 
-use super::charges::{Charger, NoKey};
-use super::headers::Headers;
+use super::charges::{ChargeExtractor, MissingKey};
+use super::headers::HeaderWriter;
 use super::rejection::{EmptyBody, Handler, Rejection};
 use crate::Decision;
-use crate::node::{Attempt, Node, Verdict};
+use crate::node::{Attempt, Node, FinalDecision};
 
 /// A tower layer that rate limits HTTP and gRPC requests. Created by [`RateLimiter::layer`](crate::RateLimiter::layer) or a
 /// [`LayerBuilder`](super::LayerBuilder).
@@ -32,13 +32,13 @@ use crate::node::{Attempt, Node, Verdict};
 /// | 500 | The client address is needed, but `client_ip` returned `None`. |
 /// | 503 | The limiter has stopped. |
 #[derive(Clone, Debug)]
-pub struct RateLimitLayer(Arc<Policy>);
+pub struct RateLimitLayer(Arc<LayerState>);
 
 /// The service that a [`RateLimitLayer`] wraps around `S`.
 #[derive(Clone, Debug)]
 pub struct RateLimit<S> {
     inner: S,
-    policy: Arc<Policy>,
+    policy: Arc<LayerState>,
 }
 
 /// A [`RateLimitLayer`] or its service `T`, with the rejection handler `H`. Created by [`RateLimitLayer::on_rejection`].
@@ -59,7 +59,7 @@ pin_project! {
 pin_project! {
     #[project = StateProjection]
     enum State<F: Future> {
-        Admitted { #[pin] future: F, verdict: Verdict, policy: Arc<Policy> },
+        Admitted { #[pin] future: F, verdict: FinalDecision, policy: Arc<LayerState> },
         Rejected { response: Option<F::Output> },
         Waiting { future: Pin<Box<dyn Future<Output = F::Output> + Send>> },
     }
@@ -67,18 +67,18 @@ pin_project! {
 
 /// Marks the response to a denied request, so that an outer layer does not replace its rate limit headers.
 #[derive(Clone)]
-struct Denied;
+struct DeniedMarker;
 
-struct Policy {
+struct LayerState {
     node: Arc<Node>,
-    charger: Charger,
-    headers: Headers,
+    charger: ChargeExtractor,
+    headers: HeaderWriter,
 }
 
 impl RateLimitLayer {
-    pub(super) fn new(node: Arc<Node>, charger: Charger) -> Self {
-        Self(Arc::new(Policy {
-            headers: Headers::new(&node, &charger.rules),
+    pub(super) fn new(node: Arc<Node>, charger: ChargeExtractor) -> Self {
+        Self(Arc::new(LayerState {
+            headers: HeaderWriter::new(&node, &charger.rules),
             node,
             charger,
         }))
@@ -186,13 +186,13 @@ impl<S> RateLimit<S> {
             |status, message| rejected(Rejection::undecided(&parts, status, message).respond(handler));
         let charges = match self.policy.charger.charges(self.policy.node.limiter(), &parts) {
             Ok(charges) => charges,
-            Err(NoKey::Value) => {
+            Err(MissingKey::Value) => {
                 return undecided(
                     StatusCode::FORBIDDEN,
                     "the request is missing a value required for rate limiting",
                 );
             }
-            Err(NoKey::Address) => {
+            Err(MissingKey::Address) => {
                 return undecided(StatusCode::INTERNAL_SERVER_ERROR, "the client address is unknown");
             }
         };
@@ -254,7 +254,7 @@ where
     }
 }
 
-impl Policy {
+impl LayerState {
     /// Returns the response if `decision` denies the request.
     fn denial<B: Default>(
         &self,
@@ -268,12 +268,12 @@ impl Policy {
         let mut response = rejection.respond(handler);
         self.headers.add(decision, response.headers_mut());
         rejection.add_retry_hint(&mut response);
-        response.extensions_mut().insert(Denied);
+        response.extensions_mut().insert(DeniedMarker);
         Some(response)
     }
 
     /// Ends an admitted request: releases its slots, counts the cost that `response` reports, and adds the headers.
-    fn complete<B>(&self, verdict: &mut Verdict, response: Option<&mut Response<B>>) {
+    fn complete<B>(&self, verdict: &mut FinalDecision, response: Option<&mut Response<B>>) {
         drop(std::mem::take(&mut verdict.slots));
         let (hold, Some(response)) = (verdict.hold.take(), response) else {
             return;
@@ -292,13 +292,13 @@ impl Policy {
                 response.headers_mut().remove(name);
             }
         }
-        if response.extensions().get::<Denied>().is_none() {
+        if response.extensions().get::<DeniedMarker>().is_none() {
             self.headers.add(&verdict.decision, response.headers_mut());
         }
     }
 }
 
-impl fmt::Debug for Policy {
+impl fmt::Debug for LayerState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Policy").finish_non_exhaustive()
     }

@@ -7,7 +7,7 @@ use clap::Args;
 use weir_core::{CountBy, LimitKind, Period, WindowLimit};
 use weir_sim::exact::UPSTREAM_DELAY;
 
-use crate::compare::{Contestant, Fault, Pattern};
+use crate::compare::{ComparedMode, Fault, Pattern};
 
 /// Flags of `weir compare`.
 #[derive(Clone, Debug, Args)]
@@ -51,7 +51,7 @@ pub struct CompareArgs {
         value_delimiter = ',',
         default_value = "local,gossip,bounded"
     )]
-    pub modes: Vec<Contestant>,
+    pub modes: Vec<ComparedMode>,
     /// Redis server for the `redis` mode, a reference gateway that increments a Redis counter per request.
     #[arg(long, value_name = "HOST:PORT")]
     pub redis: Option<String>,
@@ -101,14 +101,14 @@ impl CompareArgs {
     }
 
     /// Returns the response time of the upstream, if the limit is a concurrency limit.
-    pub(crate) fn slot_time(&self) -> Option<Duration> {
+    pub(crate) fn response_time(&self) -> Option<Duration> {
         let delay = self.upstream_delay.unwrap_or(UPSTREAM_DELAY);
         (self.limit.kind() == LimitKind::Concurrency).then_some(delay)
     }
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    crate::args::bounded(text, Duration::from_secs(1), Duration::from_secs(600))
+    crate::args::duration_within(text, Duration::from_secs(1), Duration::from_secs(600))
 }
 
 /// Returns the time in which an empty bucket fills; `None` for other limits.
@@ -122,7 +122,7 @@ pub(super) fn refill_time(limit: WindowLimit) -> Option<Duration> {
 
 /// Returns the most requests that wait for the slow upstream of a concurrency limit, if every node counts alone.
 pub(super) fn in_flight_max(args: &CompareArgs) -> u64 {
-    let seconds = args.slot_time().unwrap_or_default().as_secs_f64();
+    let seconds = args.response_time().unwrap_or_default().as_secs_f64();
     let seconds = if args.pattern == Pattern::Burst {
         seconds.ceil()
     } else {
@@ -145,7 +145,7 @@ mod tests {
 
     impl CompareArgs {
         /// What `flags` say.
-        pub(crate) fn of(flags: &[&str]) -> Self {
+        pub(crate) fn from_flags(flags: &[&str]) -> Self {
             let matches = command().get_matches_from([&["compare"][..], flags].concat());
             Self::from_arg_matches(&matches).unwrap()
         }

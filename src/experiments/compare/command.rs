@@ -7,12 +7,12 @@ use anyhow::Context as _;
 use weir_client::sync_mode;
 
 use crate::compare::args::CompareArgs;
-use crate::compare::measurement::{self, ContestantResult};
+use crate::compare::measurement::{self, ModeResult};
 use crate::compare::progress::ProgressLine;
 use crate::compare::report;
 use crate::compare::report::summary::Comparison;
 use crate::compare::validation::{check, contestants, ineffective_flags};
-use crate::local_cluster::interruption;
+use crate::local_cluster::wait_for_interrupt;
 
 /// Compares, and prints the result. All processes that it started are gone when this returns.
 ///
@@ -28,13 +28,13 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     {
         writeln!(io::stderr(), "weir: {reason}")?;
     }
-    let former = match &args.admin {
-        Some(admin) => Some((admin, sync_mode::in_force(admin, token.as_deref()).await?)),
+    let previous = match &args.admin {
+        Some(admin) => Some((admin, sync_mode::active_mode(admin, token.as_deref()).await?)),
         None => None,
     };
     let progress = ProgressLine::new(modes.len(), args.duration);
     let comparing = async {
-        let mut runs: Vec<ContestantResult> = Vec::new();
+        let mut runs: Vec<ModeResult> = Vec::new();
         for contestant in modes {
             let run = measurement::run(contestant, args, &progress).await;
             runs.push(run.with_context(|| format!("failed to measure {contestant}"))?);
@@ -43,13 +43,13 @@ pub async fn run(args: &CompareArgs) -> anyhow::Result<()> {
     };
     let runs = tokio::select! {
         runs = comparing => runs,
-        interrupted = interruption() => Err(interrupted),
+        interrupted = wait_for_interrupt() => Err(interrupted),
     };
     progress.finish();
-    if let Some((admin, former)) = former {
-        let back = sync_mode::switch(admin, token.as_deref(), former).await;
-        back.with_context(|| {
-            format!("failed to switch the cluster back to {former} mode: run `weir mode {former}`")
+    if let Some((admin, previous)) = previous {
+        let restored = sync_mode::switch(admin, token.as_deref(), previous).await;
+        restored.with_context(|| {
+            format!("failed to switch the cluster back to {previous} mode: run `weir mode {previous}`")
         })?;
     }
     let comparison = Comparison::new(args, runs?);

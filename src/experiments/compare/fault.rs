@@ -25,11 +25,11 @@ pub enum Fault {
 }
 
 /// Why `faults` cannot happen in a run of `duration` with `nodes` nodes.
-pub(crate) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
+pub(crate) fn find_problem(faults: &[Fault], nodes: u16, duration: Duration) -> Option<String> {
     let mut killed = BTreeSet::new();
     for fault in faults {
-        if let Some(objection) = fault.objection(nodes, duration) {
-            return Some(objection);
+        if let Some(problem) = fault.find_problem(nodes, duration) {
+            return Some(problem);
         }
         if let Fault::Kill { node, .. } = fault
             && !killed.insert(node)
@@ -37,8 +37,8 @@ pub(crate) fn objection(faults: &[Fault], nodes: u16, duration: Duration) -> Opt
             return Some(format!("fault `{fault}` targets a node that is already killed"));
         }
     }
-    let is_left = killed.len() < usize::from(nodes);
-    (!is_left).then(|| "the faults kill every node; at least one must keep running".to_owned())
+    let has_survivor = killed.len() < usize::from(nodes);
+    (!has_survivor).then(|| "the faults kill every node; at least one must keep running".to_owned())
 }
 
 /// When the nodes are cut into halves, in order: partitions that overlap or touch are one.
@@ -49,28 +49,28 @@ pub(crate) fn partitions(faults: &[Fault]) -> Vec<Range<Duration>> {
     });
     let mut all: Vec<_> = all.collect();
     all.sort_by_key(|times| times.start);
-    let mut whole: Vec<Range<Duration>> = Vec::new();
+    let mut merged: Vec<Range<Duration>> = Vec::new();
     for times in all {
-        match whole.last_mut() {
+        match merged.last_mut() {
             Some(last) if times.start <= last.end => last.end = last.end.max(times.end),
-            _ => whole.push(times),
+            _ => merged.push(times),
         }
     }
-    whole
+    merged
 }
 
 /// The share of datagrams that is lost: what one of `faults` lets through meets the next one.
-pub(crate) fn loss(faults: &[Fault]) -> f64 {
-    let kept = faults.iter().map(|fault| match fault {
+pub(crate) fn loss_rate(faults: &[Fault]) -> f64 {
+    let delivered = faults.iter().map(|fault| match fault {
         Fault::Loss(percent) => 1.0 - percent / 100.0,
         _ => 1.0,
     });
-    1.0 - kept.product::<f64>()
+    1.0 - delivered.product::<f64>()
 }
 
 impl Fault {
     /// Why it cannot happen, whatever else does.
-    fn objection(&self, nodes: u16, duration: Duration) -> Option<String> {
+    fn find_problem(&self, nodes: u16, duration: Duration) -> Option<String> {
         match self {
             Self::Partition(_) | Self::Loss(_) if nodes < 2 => {
                 Some(format!("fault `{self}` requires at least two nodes"))
@@ -95,7 +95,7 @@ impl Fault {
 impl FromStr for Fault {
     type Err = RuleError;
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        read(text).ok_or_else(|| {
+        parse_fault(text).ok_or_else(|| {
             RuleError(format!(
                 "invalid fault `{text}`: expected a value such as `partition:2s..4s`, `kill:1@3s` or `loss:10%`"
             ))
@@ -103,7 +103,7 @@ impl FromStr for Fault {
     }
 }
 
-fn read(text: &str) -> Option<Fault> {
+fn parse_fault(text: &str) -> Option<Fault> {
     let time = |text: &str| humantime::parse_duration(text).ok();
     match text.split_once(':')? {
         ("partition", times) => {
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn faults_that_cannot_happen_are_named() {
         let objects =
-            |texts: &str, nodes| objection(&faults(texts), nodes, Duration::from_secs(10)).is_some();
+            |texts: &str, nodes| find_problem(&faults(texts), nodes, Duration::from_secs(10)).is_some();
         assert!(!objects("partition:2s..10s", 2) && objects("partition:2s..11s", 2));
         assert!(!objects("kill:2@9s", 2) && objects("kill:3@9s", 2) && objects("kill:1@10s", 2));
         assert!(objects("kill:1@1s", 1) && objects("loss:1%", 1));
@@ -186,18 +186,18 @@ mod tests {
 
     #[test]
     fn partitions_that_overlap_end_with_the_last_of_them() {
-        let whole = partitions(&faults(
+        let merged = partitions(&faults(
             "partition:5s..6s,partition:1s..4s,loss:1%,partition:1s..2s,partition:4s..5s",
         ));
         let seconds = |from, to| Duration::from_secs(from)..Duration::from_secs(to);
-        assert_eq!(whole, [seconds(1, 6)]);
+        assert_eq!(merged, [seconds(1, 6)]);
         let apart = partitions(&faults("partition:3s..4s,partition:1s..2s"));
         assert_eq!(apart, [seconds(1, 2), seconds(3, 4)]);
     }
 
     #[test]
     fn losses_add_up_as_chances_do() {
-        assert!((loss(&faults("loss:50%,loss:20%,kill:1@1s")) - 0.6).abs() < 1e-9);
-        assert!(loss(&[]).abs() < f64::EPSILON);
+        assert!((loss_rate(&faults("loss:50%,loss:20%,kill:1@1s")) - 0.6).abs() < 1e-9);
+        assert!(loss_rate(&[]).abs() < f64::EPSILON);
     }
 }

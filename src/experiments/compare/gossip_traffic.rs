@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// What all nodes had sent by some time.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Sample {
+pub(crate) struct GossipSample {
     /// After the start of the run.
     pub(crate) at: Duration,
     pub(crate) bytes: f64,
@@ -20,30 +20,30 @@ pub(crate) struct Sample {
 }
 
 /// Reads until `end`, from `begin` on. A node that is gone counts with what it last said.
-pub(crate) async fn watch(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<Sample>> {
+pub(crate) async fn collect_samples(nodes: &[Node], begin: Instant, end: Instant) -> anyhow::Result<Vec<GossipSample>> {
     let mut clients = clients_for(nodes.iter().map(|node| &node.admin))?;
     let mut last = vec![(0.0, 0.0); nodes.len()];
     let mut samples = Vec::new();
-    let mut due = begin;
-    while !nodes.is_empty() && due <= end {
-        sleep_until(due).await;
+    let mut next_at = begin;
+    while !nodes.is_empty() && next_at <= end {
+        sleep_until(next_at).await;
         for (client, sent) in clients.iter_mut().zip(&mut last) {
-            if let Ok(answer) = client.get("/metrics").await {
-                *sent = read(&String::from_utf8_lossy(&answer.body)).unwrap_or(*sent);
+            if let Ok(response) = client.get("/metrics").await {
+                *sent = parse_sent(&String::from_utf8_lossy(&response.body)).unwrap_or(*sent);
             }
         }
-        samples.push(Sample {
+        samples.push(GossipSample {
             at: begin.elapsed(),
             bytes: last.iter().map(|(bytes, _)| bytes).sum(),
             datagrams: last.iter().map(|(_, datagrams)| datagrams).sum(),
         });
-        due += INTERVAL;
+        next_at += INTERVAL;
     }
     Ok(samples)
 }
 
 /// Bytes and datagrams sent, by a node's metrics.
-fn read(metrics: &str) -> Option<(f64, f64)> {
+fn parse_sent(metrics: &str) -> Option<(f64, f64)> {
     let value = |name: &str| {
         let line = metrics.lines().find_map(|line| line.strip_prefix(name))?;
         line.trim().parse().ok()
@@ -55,10 +55,10 @@ fn read(metrics: &str) -> Option<(f64, f64)> {
 }
 
 /// What was sent a second between the first and the last of `samples`.
-pub(crate) fn rate(samples: &[Sample], of: impl Fn(&Sample) -> f64) -> Option<f64> {
+pub(crate) fn per_second(samples: &[GossipSample], value: impl Fn(&GossipSample) -> f64) -> Option<f64> {
     let (first, last) = (samples.first()?, samples.last()?);
     let time = last.at.saturating_sub(first.at);
-    (!time.is_zero()).then(|| (of(last) - of(first)) / time.as_secs_f64())
+    (!time.is_zero()).then(|| (value(last) - value(first)) / time.as_secs_f64())
 }
 
 #[cfg(test)]
@@ -66,21 +66,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_sent_is_read_from_the_metrics_and_told_by_the_second() {
+    fn sent_totals_are_parsed_from_metrics_and_converted_to_rates() {
         let text = "weir_gossip_bytes_total{direction=\"received\"} 7\nweir_gossip_bytes_total{direction=\"sent\"} 120\n\
                     weir_gossip_datagrams_total{direction=\"sent\"} 3\n";
-        assert_eq!(read(text), Some((120.0, 3.0)));
-        assert_eq!(read(""), None);
-        let sample = |seconds, bytes| Sample {
+        assert_eq!(parse_sent(text), Some((120.0, 3.0)));
+        assert_eq!(parse_sent(""), None);
+        let sample = |seconds, bytes| GossipSample {
             at: Duration::from_secs(seconds),
             bytes,
             datagrams: 0.0,
         };
         assert_eq!(
-            rate(&[sample(1, 100.0), sample(2, 150.0), sample(3, 300.0)], |one| one
+            per_second(&[sample(1, 100.0), sample(2, 150.0), sample(3, 300.0)], |one| one
                 .bytes),
             Some(100.0)
         );
-        assert_eq!(rate(&[sample(1, 100.0)], |one| one.bytes), None);
+        assert_eq!(per_second(&[sample(1, 100.0)], |one| one.bytes), None);
     }
 }

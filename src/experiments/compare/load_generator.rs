@@ -27,22 +27,22 @@ pub(crate) use crate::echo::CLIENT_HEADER;
 const CONNECTIONS_MAX: usize = 128;
 
 /// After so many requests that are due at once, others get to run.
-const BATCH: usize = 32;
+const YIELD_EVERY: usize = 32;
 
 /// What came of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Exchange {
+pub(crate) struct RequestRecord {
     /// When it was sent, after the first window began.
-    pub(crate) sent: Duration,
+    pub(crate) sent_at: Duration,
     pub(crate) node: usize,
     pub(crate) client: u32,
     /// The start of the window that it was decided in.
     pub(crate) window: UnixMillis,
-    pub(crate) outcome: ExchangeOutcome,
+    pub(crate) outcome: RequestOutcome,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ExchangeOutcome {
+pub(crate) enum RequestOutcome {
     Admitted,
     Denied,
     /// Sent, and no answer came: the upstream may have received it.
@@ -53,30 +53,30 @@ pub(crate) enum ExchangeOutcome {
 
 /// The nodes that are asked, and how clients make themselves known.
 #[derive(Clone)]
-pub(crate) struct Nodes {
-    pools: Arc<[IdleConnections]>,
-    by: CountBy,
+pub(crate) struct LoadGenerator {
+    pools: Arc<[ConnectionPool]>,
+    count_by: CountBy,
     period: Period,
 }
 
-struct IdleConnections {
+struct ConnectionPool {
     address: String,
     idle: Mutex<Vec<Client>>,
     slots: Semaphore,
 }
 
-impl Nodes {
-    /// The nodes at `addresses`, whose limit goes `by` something, in windows of `period`. Up to `in_flight`
+impl LoadGenerator {
+    /// The nodes at `addresses`, whose limit goes `count_by` something, in windows of `period`. Up to `in_flight`
     /// requests wait for a slow upstream.
-    pub(crate) fn new(addresses: Vec<String>, by: CountBy, period: Period, in_flight: usize) -> Self {
-        let pool = |address| IdleConnections {
+    pub(crate) fn new(addresses: Vec<String>, count_by: CountBy, period: Period, in_flight: usize) -> Self {
+        let pool = |address| ConnectionPool {
             address,
             idle: Mutex::default(),
             slots: Semaphore::new(CONNECTIONS_MAX + in_flight),
         };
         Self {
             pools: addresses.into_iter().map(pool).collect(),
-            by,
+            count_by,
             period,
         }
     }
@@ -94,36 +94,36 @@ impl Nodes {
     }
 
     /// Sends all of `arrivals`, counted from `begin`, and waits for their answers.
-    pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<Exchange> {
-        let mut asking = JoinSet::new();
+    pub(crate) async fn send(&self, arrivals: &[Arrival], begin: Instant) -> Vec<RequestRecord> {
+        let mut tasks = JoinSet::new();
         for (number, arrival) in arrivals.iter().enumerate() {
-            let due = begin + arrival.at;
-            if due > Instant::now() {
-                sleep_until(due).await;
-            } else if number % BATCH == 0 {
+            let send_at = begin + arrival.at;
+            if send_at > Instant::now() {
+                sleep_until(send_at).await;
+            } else if number % YIELD_EVERY == 0 {
                 tokio::task::yield_now().await;
             }
             let (nodes, arrival) = (self.clone(), *arrival);
-            asking.spawn(async move { nodes.ask(arrival, begin).await });
+            tasks.spawn(async move { nodes.send_one(arrival, begin).await });
         }
-        asking.join_all().await
+        tasks.join_all().await
     }
 
-    async fn ask(&self, arrival: Arrival, begin: Instant) -> Exchange {
-        let (path, headers) = request_of(arrival.client, &self.by);
-        let mut exchange = Exchange {
-            sent: begin.elapsed(),
+    async fn send_one(&self, arrival: Arrival, begin: Instant) -> RequestRecord {
+        let (path, headers) = client_request(arrival.client, &self.count_by);
+        let mut exchange = RequestRecord {
+            sent_at: begin.elapsed(),
             node: arrival.node,
             client: arrival.client,
             window: UnixMillis(0),
-            outcome: ExchangeOutcome::Unanswered,
+            outcome: RequestOutcome::Unanswered,
         };
         // As a load balancer does, the next node gets what one refuses to take.
-        for turn in 0..self.pools.len() {
-            exchange.node = (arrival.node + turn) % self.pools.len();
+        for attempt in 0..self.pools.len() {
+            exchange.node = (arrival.node + attempt) % self.pools.len();
             match self.pools[exchange.node].get(&path, headers.clone()).await {
                 Ok(response) => {
-                    exchange.outcome = ExchangeOutcome::of(response.status);
+                    exchange.outcome = RequestOutcome::from_status(response.status);
                     exchange.window = self.window(&response);
                     return exchange;
                 }
@@ -137,28 +137,28 @@ impl Nodes {
 
     /// The node says it; one that does not say is taken to have this clock.
     fn window(&self, response: &Response) -> UnixMillis {
-        let said = response
+        let reported = response
             .header("x-weir-window")
             .and_then(|start| start.parse().ok());
-        said.map_or_else(|| self.period.window_at(wall_clock()).start, UnixMillis)
+        reported.map_or_else(|| self.period.window_at(wall_clock()).start, UnixMillis)
     }
 }
 
-/// Whether clients have limits of their own where the limit goes `by` that: see [`request_of`].
-pub(crate) fn tells_apart(by: &CountBy) -> bool {
+/// Whether clients have limits of their own where the limit goes `count_by` that: see [`client_request`].
+pub(crate) fn separates_clients(count_by: &CountBy) -> bool {
     use weir_core::CountBy::{Cookie, Header, Ip, Path, Query};
-    let mut parts = by.parts().iter();
+    let mut parts = count_by.parts().iter();
     parts.any(|part| matches!(part, Ip | Header(_) | Cookie(_) | Query(_) | Path))
 }
 
-/// The path and headers of a request of `client`, which say who it is in whatever way the limit goes `by`.
-fn request_of(client: u32, by: &CountBy) -> (String, HeaderMap) {
+/// The path and headers of a request of `client`, which say who it is in whatever way the limit goes `count_by`.
+fn client_request(client: u32, count_by: &CountBy) -> (String, HeaderMap) {
     let name = format!("client-{client}");
     let value = HeaderValue::try_from(&name).expect("letters and digits");
     let mut headers = HeaderMap::from_iter([(CLIENT_HEADER, value.clone())]);
     let (mut path, mut cookies) = ("/".to_owned(), Vec::new());
     let mut query = form_urlencoded::Serializer::new(String::new());
-    for part in by.parts() {
+    for part in count_by.parts() {
         match part {
             CountBy::Header(header) => {
                 headers.insert(header, value.clone());
@@ -189,11 +189,11 @@ fn request_of(client: u32, by: &CountBy) -> (String, HeaderMap) {
     (path, headers)
 }
 
-impl IdleConnections {
+impl ConnectionPool {
     async fn get(&self, path: &str, headers: HeaderMap) -> anyhow::Result<Response> {
         let _slot = self.slots.acquire().await?;
-        let kept = self.idle().pop();
-        let mut client = kept.map_or_else(|| Client::new(&self.address), Ok)?;
+        let idle = self.idle().pop();
+        let mut client = idle.map_or_else(|| Client::new(&self.address), Ok)?;
         let response = client.request(Method::GET, path, headers, Bytes::new()).await?;
         self.idle().push(client);
         Ok(response)
@@ -204,8 +204,8 @@ impl IdleConnections {
     }
 }
 
-impl ExchangeOutcome {
-    fn of(status: StatusCode) -> Self {
+impl RequestOutcome {
+    fn from_status(status: StatusCode) -> Self {
         match status {
             StatusCode::OK => Self::Admitted,
             StatusCode::TOO_MANY_REQUESTS => Self::Denied,
@@ -220,13 +220,13 @@ mod tests {
 
     #[test]
     fn clients_show_themselves_in_what_is_counted_by() {
-        let shown = |by: &str, shown_in: &str| {
-            let by = by.parse().unwrap();
-            let (path, headers) = request_of(7, &by);
+        let shown = |count_by: &str, shown_in: &str| {
+            let count_by = count_by.parse().unwrap();
+            let (path, headers) = client_request(7, &count_by);
             let header = headers
                 .get(shown_in)
                 .map(|value| value.to_str().unwrap().to_owned());
-            (tells_apart(&by), path, header)
+            (separates_clients(&count_by), path, header)
         };
         let header = |value: &str| Some(value.to_owned());
         let root = || "/".to_owned();
@@ -244,7 +244,7 @@ mod tests {
                 header("a=client-7; b=client-7")
             )
         );
-        for by in [
+        for count_by in [
             "all",
             "route",
             "upstream",
@@ -253,7 +253,7 @@ mod tests {
             "credential",
             "method+route",
         ] {
-            assert!(!tells_apart(&by.parse().unwrap()), "{by}");
+            assert!(!separates_clients(&count_by.parse().unwrap()), "{count_by}");
         }
     }
 }

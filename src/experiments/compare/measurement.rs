@@ -14,20 +14,20 @@ use weir_telemetry::clock::wall_clock;
 
 use super::args::CompareArgs;
 use super::fault::{self, Fault};
-use super::gossip_traffic::{self, Sample};
-use super::load_generator::{Exchange, ExchangeOutcome, Nodes};
-use super::plan::{Arrival, Contestant, Pattern, Traffic, counted, first_window};
+use super::gossip_traffic::{self, GossipSample};
+use super::load_generator::{RequestRecord, RequestOutcome, LoadGenerator};
+use super::plan::{Arrival, ComparedMode, Pattern, Traffic, measured_windows, first_window};
 use super::probes::{Latencies, convergence, latencies};
 use super::progress::ProgressLine;
-use super::relay::{Carried, Relay};
-use super::statistics::{Percentiles, WindowTally};
-use super::testbed::Stage;
+use super::relay::{RelayStats, Relay};
+use super::statistics::{Percentiles, AdmissionStats};
+use super::testbed::Testbed;
 use crate::local_cluster::{Processes, Upstream};
 
 /// Before the first window that counts, to connect in.
-const CONNECTING: Duration = Duration::from_millis(300);
+const CONNECT_TIME: Duration = Duration::from_millis(300);
 /// After a window's start, since clocks tell it by the millisecond, and are corrected by some while requests are sent.
-const OFFSET: Duration = Duration::from_millis(10);
+const START_OFFSET: Duration = Duration::from_millis(10);
 
 /// What the clock may be set forward by meanwhile: half of what `plan` leaves free at the end of a window.
 const CLOCK_LEAD_MAX: Duration = Duration::from_millis(20);
@@ -36,8 +36,8 @@ const TRIES_MAX: usize = 3;
 
 /// What one contestant came to.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct ContestantResult {
-    pub(crate) mode: Contestant,
+pub(crate) struct ModeResult {
+    pub(crate) mode: ComparedMode,
     pub(crate) pattern: Pattern,
     pub(crate) nodes: usize,
     /// Of each client: per window, the rate of a bucket, or the requests in flight.
@@ -48,7 +48,7 @@ pub(crate) struct ContestantResult {
     pub(crate) windows: usize,
     pub(crate) clients: u32,
     #[serde(flatten)]
-    pub(crate) tally: WindowTally,
+    pub(crate) tally: AdmissionStats,
     /// Requests that the upstream received in all, in the windows that count and outside; `null` with --target.
     pub(crate) upstream_received: Option<u64>,
     /// The most requests of one client in flight at the upstream. Only for a concurrency limit.
@@ -72,14 +72,14 @@ pub(crate) struct ContestantResult {
     pub(crate) faults: Vec<String>,
     /// For the pictures.
     #[serde(skip)]
-    pub(crate) details: Details,
+    pub(crate) details: ChartData,
 }
 
-impl ContestantResult {
+impl ModeResult {
     /// Returns the limit of all clients in one window, or the admissions of an exact limiter if there are no windows.
-    pub(crate) fn allowance(&self) -> u64 {
+    pub(crate) fn total_limit(&self) -> u64 {
         match self.windows {
-            0 => self.tally.exact(),
+            0 => self.tally.exact_admitted(),
             _ => self.limit * u64::from(self.clients),
         }
     }
@@ -87,11 +87,11 @@ impl ContestantResult {
 
 /// What a run's pictures are drawn from.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Details {
-    pub(crate) exchanges: Vec<Exchange>,
+pub(crate) struct ChartData {
+    pub(crate) exchanges: Vec<RequestRecord>,
     pub(crate) latencies: Latencies,
     pub(crate) convergence: Vec<Duration>,
-    pub(crate) gossip: Vec<Sample>,
+    pub(crate) gossip: Vec<GossipSample>,
 }
 
 /// Runs `contestant` from start to end, and anew if the clock was set meanwhile.
@@ -100,10 +100,10 @@ pub(crate) struct Details {
 /// Nodes do not start or answer something else than 200 and 429, a fault does not happen, the machine is too slow, or its
 /// clock is set again and again.
 pub(crate) async fn run(
-    contestant: Contestant,
+    contestant: ComparedMode,
     args: &CompareArgs,
     progress: &ProgressLine,
-) -> anyhow::Result<ContestantResult> {
+) -> anyhow::Result<ModeResult> {
     for _ in 0..TRIES_MAX {
         if let Some(run) = try_run(contestant, args, progress).await? {
             return Ok(run);
@@ -117,35 +117,35 @@ pub(crate) async fn run(
 
 /// `None` if the clock was set meanwhile.
 async fn try_run(
-    contestant: Contestant,
+    contestant: ComparedMode,
     args: &CompareArgs,
     progress: &ProgressLine,
-) -> anyhow::Result<Option<ContestantResult>> {
-    progress.say(&format!("{contestant}: starting"));
-    let mut stage = if args.targets.is_empty() {
-        Stage::start(contestant, args).await?
+) -> anyhow::Result<Option<ModeResult>> {
+    progress.set_message(&format!("{contestant}: starting"));
+    let mut testbed = if args.targets.is_empty() {
+        Testbed::start(contestant, args).await?
     } else {
-        Stage::of(&args.targets)
+        Testbed::external(&args.targets)
     };
-    let ready = ready_at(contestant, args, &mut stage).await?;
-    let run = measure(contestant, args, &mut stage, ready, progress).await;
-    stage.processes.kill().await;
+    let ready = ready_at(contestant, args, &mut testbed).await?;
+    let run = measure(contestant, args, &mut testbed, ready, progress).await;
+    testbed.processes.kill_all().await;
     run
 }
 
 /// From when on windows are decided by `contestant`.
 async fn ready_at(
-    contestant: Contestant,
+    contestant: ComparedMode,
     args: &CompareArgs,
-    stage: &mut Stage,
+    testbed: &mut Testbed,
 ) -> anyhow::Result<UnixMillis> {
-    if let (Contestant::Mode(SyncMode::Bounded), Some(cluster)) = (contestant, &stage.cluster) {
-        cluster.shares(&mut stage.processes).await?;
+    if let (ComparedMode::Mode(SyncMode::Bounded), Some(cluster)) = (contestant, &testbed.cluster) {
+        cluster.wait_for_shares(&mut testbed.processes).await?;
     }
     // In a running cluster, earlier traffic may have emptied the buckets.
     let refill = super::args::refill_time(args.limit).filter(|_| !args.targets.is_empty());
     let now = wall_clock().plus(refill.unwrap_or_default());
-    let (Contestant::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
+    let (ComparedMode::Mode(mode), Some(admin)) = (contestant, &args.admin) else {
         return Ok(now);
     };
     let (answer, _) = sync_mode::switch(admin, args.token().as_deref(), mode).await?;
@@ -159,63 +159,63 @@ async fn ready_at(
 }
 
 async fn measure(
-    contestant: Contestant,
+    contestant: ComparedMode,
     args: &CompareArgs,
-    stage: &mut Stage,
+    testbed: &mut Testbed,
     ready: UnixMillis,
     progress: &ProgressLine,
-) -> anyhow::Result<Option<ContestantResult>> {
+) -> anyhow::Result<Option<ModeResult>> {
     let period = args.traffic_period();
-    let exact = ExactLimiter::new(args.limit, args.slot_time().unwrap_or_default());
+    let exact = ExactLimiter::new(args.limit, args.response_time().unwrap_or_default());
     let limit = args.limit.limit.hits();
-    progress.say(&format!("{contestant}: measuring latency"));
-    let latencies = match &stage.upstream {
-        Some(_) => latencies(&stage.listens, args.limit.cost_max().unwrap_or(limit)).await?,
+    progress.set_message(&format!("{contestant}: measuring latency"));
+    let latencies = match &testbed.upstream {
+        Some(_) => latencies(&testbed.addresses, args.limit.cost_max().unwrap_or(limit)).await?,
         None => Latencies::default(),
     };
-    let weir_nodes = stage.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let weir_nodes = testbed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
     // Before the traffic, so that what the nodes tell each other meanwhile is about nothing else.
     let convergence = match contestant {
-        Contestant::Mode(SyncMode::Gossip | SyncMode::Bounded) | Contestant::Eventual
+        ComparedMode::Mode(SyncMode::Gossip | SyncMode::Bounded) | ComparedMode::Eventual
             if weir_nodes.len() > 1 && args.limit.is_window() =>
         {
-            progress.say(&format!("{contestant}: measuring convergence"));
+            progress.set_message(&format!("{contestant}: measuring convergence"));
             convergence(weir_nodes, period).await?
         }
         _ => Vec::new(),
     };
-    progress.say(&format!("{contestant}: waiting for the next window"));
-    let first = first_window(period, ready.max(wall_clock().plus(CONNECTING)));
-    let mut windows = counted(first, period, args.duration);
-    let begin = Instant::now() + first.start.since(wall_clock()) + OFFSET;
+    progress.set_message(&format!("{contestant}: waiting for the next window"));
+    let first = first_window(period, ready.max(wall_clock().plus(CONNECT_TIME)));
+    let mut windows = measured_windows(first, period, args.duration);
+    let begin = Instant::now() + first.start.since(wall_clock()) + START_OFFSET;
     let end = begin + args.duration;
-    let arrivals = traffic(args, stage.listens.len()).arrivals(first, period);
+    let arrivals = traffic(args, testbed.addresses.len()).arrivals(first, period);
     let in_flight = usize::try_from(super::args::in_flight_max(args))?;
-    let nodes = Nodes::new(stage.listens.clone(), args.limit_by.clone(), period, in_flight);
-    nodes.connect(at_once(&arrivals)).await?;
-    let before = received(stage.upstream.as_ref()).await?;
+    let nodes = LoadGenerator::new(testbed.addresses.clone(), args.limit_by.clone(), period, in_flight);
+    nodes.connect(largest_burst(&arrivals)).await?;
+    let before = upstream_requests(testbed.upstream.as_ref()).await?;
     ensure!(
         Instant::now() < begin,
         "the window started before setup finished: the machine is overloaded, retry when it is idle"
     );
     sleep_until(begin).await;
-    progress.say(&format!("{contestant}: sending {} requests", arrivals.len()));
+    progress.set_message(&format!("{contestant}: sending {} requests", arrivals.len()));
 
-    let names = stage.process_names();
-    let relay = stage.relay.as_ref();
-    let breaking = break_things(args, &names, relay, &mut stage.processes, begin);
+    let names = testbed.process_names();
+    let relay = testbed.relay.as_ref();
+    let injecting = inject_faults(args, &names, relay, &mut testbed.processes, begin);
     let (mut exchanges, gossip, faults, ()) = tokio::join!(
         nodes.send(&arrivals, begin),
-        gossip_traffic::watch(weir_nodes, begin, end),
-        breaking,
-        progress.until(end),
+        gossip_traffic::collect_samples(weir_nodes, begin, end),
+        injecting,
+        progress.advance_until(end),
     );
     // Requests are sent by one clock, and counted in windows of the other.
-    let (by_windows, by_requests) = (wall_clock().since(first.start), begin.elapsed());
-    if !(by_requests..=by_requests + OFFSET + CLOCK_LEAD_MAX).contains(&by_windows) {
+    let (wall_elapsed, monotonic_elapsed) = (wall_clock().since(first.start), begin.elapsed());
+    if !(monotonic_elapsed..=monotonic_elapsed + START_OFFSET + CLOCK_LEAD_MAX).contains(&wall_elapsed) {
         return Ok(None);
     }
-    let after = received(stage.upstream.as_ref()).await?;
+    let after = upstream_requests(testbed.upstream.as_ref()).await?;
     let arrived = before.zip(after).map(|(before, after)| after - before);
     let unanswered = reconcile(&mut exchanges, arrived, !args.faults.is_empty())?;
     let tally = if let Some(exact) = &exact {
@@ -224,27 +224,27 @@ async fn measure(
         for exchange in &mut exchanges {
             exchange.window = first.start;
         }
-        WindowTally::replayed(&exchanges, exact)
+        AdmissionStats::from_replay(&exchanges, exact)
     } else {
-        WindowTally::new(&exchanges, &windows, limit)
+        AdmissionStats::new(&exchanges, &windows, limit)
     };
-    let upstream_peak = match (&stage.upstream, args.slot_time()) {
+    let upstream_peak = match (&testbed.upstream, args.response_time()) {
         (Some(upstream), Some(_)) => Some(upstream.peak().await?),
         _ => None,
     };
-    let mut details = Details {
+    let mut details = ChartData {
         exchanges,
         latencies,
         convergence,
         gossip: gossip?,
     };
-    Ok(Some(ContestantResult {
+    Ok(Some(ModeResult {
         mode: contestant,
         pattern: args.pattern,
-        nodes: stage.listens.len(),
+        nodes: testbed.addresses.len(),
         limit,
         window_s: args
-            .slot_time()
+            .response_time()
             .is_none()
             .then(|| args.limit.period.nominal().as_secs_f64()),
         windows: windows.len(),
@@ -253,12 +253,12 @@ async fn measure(
         upstream_received: arrived,
         upstream_peak,
         unanswered,
-        latency_ms: Percentiles::of(&mut details.latencies.added),
-        limited_ms: Percentiles::of(&mut details.latencies.limited),
-        unlimited_ms: Percentiles::of(&mut details.latencies.unlimited),
-        gossip_bytes_per_second: gossip_traffic::rate(&details.gossip, |sample| sample.bytes),
-        gossip_datagrams_per_second: gossip_traffic::rate(&details.gossip, |sample| sample.datagrams),
-        convergence_ms: Percentiles::of(&mut details.convergence),
+        latency_ms: Percentiles::from_times(&mut details.latencies.added),
+        limited_ms: Percentiles::from_times(&mut details.latencies.limited),
+        unlimited_ms: Percentiles::from_times(&mut details.latencies.unlimited),
+        gossip_bytes_per_second: gossip_traffic::per_second(&details.gossip, |sample| sample.bytes),
+        gossip_datagrams_per_second: gossip_traffic::per_second(&details.gossip, |sample| sample.datagrams),
+        convergence_ms: Percentiles::from_times(&mut details.convergence),
         faults: faults?,
         details,
     }))
@@ -276,12 +276,12 @@ fn traffic(args: &CompareArgs, nodes: usize) -> Traffic {
 }
 
 /// How many requests come at the same moment.
-fn at_once(arrivals: &[Arrival]) -> usize {
+fn largest_burst(arrivals: &[Arrival]) -> usize {
     let same = arrivals.chunk_by(|one, next| one.at == next.at);
     same.map(<[_]>::len).max().unwrap_or(0)
 }
 
-async fn received(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
+async fn upstream_requests(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
     match upstream {
         Some(upstream) => upstream.requests().await.map(Some),
         None => Ok(None),
@@ -290,9 +290,9 @@ async fn received(upstream: Option<&Upstream>) -> anyhow::Result<Option<u64>> {
 
 /// Holds what clients saw against what the upstream received. Requests that a fault left without an answer were admitted
 /// as far as they arrived. Gives how many had none.
-fn reconcile(exchanges: &mut [Exchange], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
+fn reconcile(exchanges: &mut [RequestRecord], arrived: Option<u64>, is_faulty: bool) -> anyhow::Result<u64> {
     let failed = exchanges.iter().find_map(|one| match one.outcome {
-        ExchangeOutcome::Failed(status) => Some((one.node, status)),
+        RequestOutcome::Failed(status) => Some((one.node, status)),
         _ => None,
     });
     if let Some((node, status)) = failed {
@@ -300,8 +300,8 @@ fn reconcile(exchanges: &mut [Exchange], arrived: Option<u64>, is_faulty: bool) 
     }
     let count = |outcome| exchanges.iter().filter(|one| one.outcome == outcome).count() as u64;
     let (admitted, unanswered) = (
-        count(ExchangeOutcome::Admitted),
-        count(ExchangeOutcome::Unanswered),
+        count(RequestOutcome::Admitted),
+        count(RequestOutcome::Unanswered),
     );
     ensure!(
         unanswered == 0 || is_faulty,
@@ -317,9 +317,9 @@ fn reconcile(exchanges: &mut [Exchange], arrived: Option<u64>, is_faulty: bool) 
     );
     let lost = exchanges
         .iter_mut()
-        .filter(|one| one.outcome == ExchangeOutcome::Unanswered);
+        .filter(|one| one.outcome == RequestOutcome::Unanswered);
     for exchange in lost.take(usize::try_from(arrived - admitted)?) {
-        exchange.outcome = ExchangeOutcome::Admitted;
+        exchange.outcome = RequestOutcome::Admitted;
     }
     Ok(unanswered)
 }
@@ -328,7 +328,7 @@ fn reconcile(exchanges: &mut [Exchange], arrived: Option<u64>, is_faulty: bool) 
 ///
 /// # Errors
 /// One did not happen.
-async fn break_things(
+async fn inject_faults(
     args: &CompareArgs,
     nodes: &[String],
     relay: Option<&Relay>,
@@ -336,14 +336,14 @@ async fn break_things(
     begin: Instant,
 ) -> anyhow::Result<Vec<String>> {
     enum Step<'a> {
-        Cut(bool),
+        Partition(bool),
         Kill(&'a str),
     }
     let mut steps = Vec::new();
     // Without one, the nodes have nothing to say to each other: they count in Redis.
     if relay.is_some() {
         for times in fault::partitions(&args.faults) {
-            steps.extend([(times.start, Step::Cut(true)), (times.end, Step::Cut(false))]);
+            steps.extend([(times.start, Step::Partition(true)), (times.end, Step::Partition(false))]);
         }
     }
     for fault in &args.faults {
@@ -352,20 +352,20 @@ async fn break_things(
         }
     }
     steps.sort_by_key(|(at, _)| *at);
-    let mut seen = Vec::new();
+    let mut observed = Vec::new();
     for (at, step) in steps {
         sleep_until(begin + at).await;
         match step {
-            Step::Cut(is_cut) => relay.into_iter().for_each(|relay| relay.partition(is_cut)),
+            Step::Partition(is_partitioned) => relay.into_iter().for_each(|relay| relay.partition(is_partitioned)),
             Step::Kill(name) => {
                 processes.crash(name).await?;
-                seen.push(format!("{name} was killed"));
+                observed.push(format!("{name} was killed"));
             }
         }
     }
     sleep_until(begin + args.duration).await;
     if let Some(relay) = relay {
-        let Carried { carried, lost, cut } = relay.carried();
+        let RelayStats { forwarded: carried, lost, blocked: cut } = relay.stats();
         let wants = |wanted: fn(&Fault) -> bool| args.faults.iter().any(wanted);
         ensure!(
             cut > 0 || !wants(|fault| matches!(fault, Fault::Partition(_))),
@@ -375,10 +375,10 @@ async fn break_things(
             lost > 0 || !wants(|fault| matches!(fault, Fault::Loss(_))),
             "the loss fault dropped no datagrams"
         );
-        seen.push(format!(
+        observed.push(format!(
             "of {} datagrams, {cut} were blocked by the partition and {lost} were dropped",
             carried + lost + cut
         ));
     }
-    Ok(seen)
+    Ok(observed)
 }

@@ -31,4 +31,4 @@ mod validation;
 pub use self::args::CompareArgs;
 pub use self::command::run;
 pub use self::fault::Fault;
-pub use self::plan::{Contestant, Pattern};
+pub use self::plan::{ComparedMode, Pattern};

@@ -12,11 +12,11 @@ use serde::{Serialize, Serializer};
 use weir_core::{Period, RuleError, SyncMode, UnixMillis, Window};
 
 /// What is left free at the end of each window, so that the last request is decided in the window that it was sent in.
-const SPARE: Duration = Duration::from_millis(40);
+const END_MARGIN: Duration = Duration::from_millis(40);
 
 /// Whose decisions are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Contestant {
+pub enum ComparedMode {
     /// Weir in a sync mode.
     Mode(SyncMode),
     /// A gateway that increments a counter in Redis for each request.
@@ -66,20 +66,20 @@ impl Traffic {
     /// All requests, in the order in which they are sent, from the start of `first`, a window of `period`.
     pub(crate) fn arrivals(&self, first: Window, period: Period) -> Vec<Arrival> {
         let mut rng = StdRng::seed_from_u64(self.seed);
-        let weights = (1..=self.nodes).map(|place| 1.0 / place as f64);
+        let weights = (1..=self.nodes).map(|index| 1.0 / index as f64);
         let zipf = WeightedIndex::new(weights).expect("a weight for each of at least one node");
         let mut arrivals = Vec::new();
         let (mut window, end) = (first, first.start.plus(self.duration));
         let mut number = 0;
         while window.start < end {
-            let begins = window.start.since(first.start);
-            let lasts = window.end.min(end).since(window.start);
-            let count = (lasts.as_secs_f64() * f64::from(self.rate)).round() as u32;
-            let step = lasts.saturating_sub(SPARE) / count.max(1);
-            for place in 0..count {
+            let offset = window.start.since(first.start);
+            let length = window.end.min(end).since(window.start);
+            let count = (length.as_secs_f64() * f64::from(self.rate)).round() as u32;
+            let step = length.saturating_sub(END_MARGIN) / count.max(1);
+            for index in 0..count {
                 let at = match self.pattern {
-                    Pattern::Burst => begins,
-                    _ => begins + step * place,
+                    Pattern::Burst => offset,
+                    _ => offset + step * index,
                 };
                 let node = match self.pattern {
                     Pattern::Even | Pattern::Burst => number % self.nodes,
@@ -87,8 +87,8 @@ impl Traffic {
                     Pattern::Zipf => zipf.sample(&mut rng),
                 };
                 // Each client meets all nodes before the next one has its turn.
-                let turn = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
-                let client = turn % self.clients;
+                let round = u32::try_from(number / self.nodes).unwrap_or(u32::MAX);
+                let client = round % self.clients;
                 arrivals.push(Arrival { at, node, client });
                 number += 1;
             }
@@ -99,7 +99,7 @@ impl Traffic {
 }
 
 /// The windows that count: those that requests fill from their start to their end, or the first if they fill none.
-pub(crate) fn counted(first: Window, period: Period, duration: Duration) -> Vec<Window> {
+pub(crate) fn measured_windows(first: Window, period: Period, duration: Duration) -> Vec<Window> {
     let end = first.start.plus(duration);
     let next = |window: &Window| Some(period.window_at(window.end));
     let mut windows: Vec<_> = std::iter::successors(Some(first), next)
@@ -145,7 +145,7 @@ impl fmt::Display for Pattern {
     }
 }
 
-impl FromStr for Contestant {
+impl FromStr for ComparedMode {
     type Err = RuleError;
     fn from_str(text: &str) -> Result<Self, RuleError> {
         if text == "redis" {
@@ -159,7 +159,7 @@ impl FromStr for Contestant {
     }
 }
 
-impl fmt::Display for Contestant {
+impl fmt::Display for ComparedMode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Mode(mode) => write!(f, "{mode}"),
@@ -170,7 +170,7 @@ impl fmt::Display for Contestant {
     }
 }
 
-impl Serialize for Contestant {
+impl Serialize for ComparedMode {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn only_whole_windows_count_unless_there_is_none() {
         let (period, first) = every(10);
-        let count = |seconds| counted(first, period, Duration::from_secs(seconds)).len();
+        let count = |seconds| measured_windows(first, period, Duration::from_secs(seconds)).len();
         assert_eq!([count(3), count(10), count(19), count(20)], [1, 1, 1, 2]);
         assert_eq!(first_window(period, first.start), first);
         assert_eq!(
@@ -256,7 +256,7 @@ mod tests {
             let traffic = Traffic { rate, duration: Duration::from_secs(seconds), ..traffic(Pattern::Even, 1) };
             for arrival in traffic.arrivals(first, period) {
                 let at = first.start.plus(arrival.at);
-                prop_assert!(period.window_at(at).end.since(at) >= SPARE - Duration::from_millis(1));
+                prop_assert!(period.window_at(at).end.since(at) >= END_MARGIN - Duration::from_millis(1));
             }
         }
     }

@@ -19,17 +19,17 @@ use crate::local_cluster::Node;
 /// longer to do the fewest.
 const PAIRS_MAX: usize = 1_500;
 const PAIRS_MIN: usize = 150;
-const WARM_UP: usize = 30;
-const TIME: Duration = Duration::from_millis(1_500);
+const WARM_UP_PAIRS: usize = 30;
+const LATENCY_TIME: Duration = Duration::from_millis(1_500);
 
 /// The rule that convergence is measured by: near its limit, where counts are sent at once.
-pub(crate) const NEAR: &str = "near";
-pub(crate) const NEAR_LIMIT: u64 = 5;
+pub(crate) const PROBE_RULE: &str = "near";
+pub(crate) const PROBE_LIMIT: u64 = 5;
 /// How long that is measured: in gossip mode some hundred times, in bounded mode, where counts are not urgent, some twenty.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(2);
 /// Between two measurements, and from when on a peer is asked less often.
-const PAUSE: Duration = Duration::from_millis(10);
-const EAGER: Duration = Duration::from_millis(5);
+const PROBE_PAUSE: Duration = Duration::from_millis(10);
+const BUSY_POLL_TIME: Duration = Duration::from_millis(5);
 /// What takes longer counts as long as this.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(2);
 
@@ -43,7 +43,7 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
-    fn note(&mut self, limited: Duration, unlimited: Duration) {
+    fn record(&mut self, limited: Duration, unlimited: Duration) {
         self.limited.push(limited);
         self.unlimited.push(unlimited);
         self.added.push(limited.saturating_sub(unlimited));
@@ -53,40 +53,40 @@ impl Latencies {
 /// Asks the nodes in turn for a while, one request after the other: each with a limit and without, one right after the
 /// other, so that both see the machine in the same state. Clients change when their limit is used up.
 pub(crate) async fn latencies(nodes: &[String], limit: u64) -> anyhow::Result<Latencies> {
-    let end = Instant::now() + TIME;
+    let end = Instant::now() + LATENCY_TIME;
     let mut clients = clients_for(nodes)?;
     let mut latencies = Latencies::default();
-    for turn in 0..PAIRS_MAX {
-        if turn >= PAIRS_MIN && Instant::now() >= end {
+    for pair in 0..PAIRS_MAX {
+        if pair >= PAIRS_MIN && Instant::now() >= end {
             break;
         }
-        let client = &mut clients[turn % nodes.len()];
-        let name = HeaderValue::try_from(format!("latency-{}", turn as u64 / limit))?;
+        let client = &mut clients[pair % nodes.len()];
+        let name = HeaderValue::try_from(format!("latency-{}", pair as u64 / limit))?;
         // Who comes second finds warmer caches, so they take turns.
-        let (limited, unlimited) = if (turn / nodes.len()).is_multiple_of(2) {
-            let limited = time(client, "/latency", &name).await?;
-            (limited, time(client, "/free", &name).await?)
+        let (limited, unlimited) = if (pair / nodes.len()).is_multiple_of(2) {
+            let limited = time_request(client, "/latency", &name).await?;
+            (limited, time_request(client, "/free", &name).await?)
         } else {
-            let unlimited = time(client, "/free", &name).await?;
-            (time(client, "/latency", &name).await?, unlimited)
+            let unlimited = time_request(client, "/free", &name).await?;
+            (time_request(client, "/latency", &name).await?, unlimited)
         };
         // In bounded mode the last rights may come too late: a pair of which one was denied says nothing.
         if let (Some(limited), Some(unlimited)) = (limited, unlimited)
-            && turn >= WARM_UP
+            && pair >= WARM_UP_PAIRS
         {
-            latencies.note(limited, unlimited);
+            latencies.record(limited, unlimited);
         }
     }
     Ok(latencies)
 }
 
 /// How long the answer took, unless the request was denied.
-async fn time(client: &mut Client, path: &str, name: &HeaderValue) -> anyhow::Result<Option<Duration>> {
+async fn time_request(client: &mut Client, path: &str, name: &HeaderValue) -> anyhow::Result<Option<Duration>> {
     let headers = HeaderMap::from_iter([(CLIENT_HEADER, name.clone())]);
     let sent = Instant::now();
-    let answer = client.request(Method::GET, path, headers, Bytes::new()).await?;
+    let response = client.request(Method::GET, path, headers, Bytes::new()).await?;
     let took = sent.elapsed();
-    match answer.status {
+    match response.status {
         StatusCode::OK => Ok(Some(took)),
         StatusCode::TOO_MANY_REQUESTS => Ok(None),
         other => bail!("unexpected response from {}: {other}", client.authority()),
@@ -108,18 +108,18 @@ pub(crate) async fn convergence(nodes: &[Node], period: Period) -> anyhow::Resul
         if Instant::now() >= end {
             break;
         }
-        let place = usize::try_from(number)? % clients.len();
-        let next = (place + 1) % clients.len();
+        let index = usize::try_from(number)? % clients.len();
+        let next = (index + 1) % clients.len();
         let key = format!("near-{}-{number}", wall_clock().0);
         let window = period.window_at(wall_clock());
-        times.extend(spread(&mut clients, [place, next], &key, window).await);
-        sleep(PAUSE).await;
+        times.extend(propagation_time(&mut clients, [index, next], &key, window).await);
+        sleep(PROBE_PAUSE).await;
     }
     Ok(times)
 }
 
 /// How long it took; `None` where `window` ended before.
-async fn spread(
+async fn propagation_time(
     clients: &mut [Client],
     [from, to]: [usize; 2],
     key: &str,
@@ -133,13 +133,13 @@ async fn spread(
         if !window.contains(wall_clock()) {
             return None;
         }
-        if left < NEAR_LIMIT {
+        if left < PROBE_LIMIT {
             return Some(elapsed);
         }
         if elapsed >= CONVERGENCE_MAX {
             return Some(CONVERGENCE_MAX);
         }
-        if elapsed >= EAGER {
+        if elapsed >= BUSY_POLL_TIME {
             sleep(Duration::from_millis(1)).await;
         }
     }
@@ -147,9 +147,9 @@ async fn spread(
 
 /// What a node says is left for `key` after `hits` more.
 async fn remaining(client: &mut Client, key: &str, hits: u64) -> Option<u64> {
-    let path = format!("/v1/check?rule={NEAR}&key={key}&hits={hits}");
-    let answer = client.get(&path).await.ok()?;
-    answer.json::<serde_json::Value>().ok()?["remaining"].as_u64()
+    let path = format!("/v1/check?rule={PROBE_RULE}&key={key}&hits={hits}");
+    let response = client.get(&path).await.ok()?;
+    response.json::<serde_json::Value>().ok()?["remaining"].as_u64()
 }
 
 #[cfg(test)]
@@ -158,7 +158,7 @@ mod tests {
     use crate::compare::statistics::Percentiles;
 
     #[test]
-    fn what_a_limit_adds_is_told_within_pairs() {
+    fn added_latency_is_computed_per_pair() {
         let millis = Duration::from_millis;
         let mut latencies = Latencies::default();
         for pair in 0..100 {
@@ -168,9 +168,9 @@ mod tests {
                 10..20 => (3, 90),
                 _ => (3, 1),
             };
-            latencies.note(millis(limited), millis(unlimited));
+            latencies.record(millis(limited), millis(unlimited));
         }
-        let added = Percentiles::of(&mut latencies.added);
+        let added = Percentiles::from_times(&mut latencies.added);
         assert_eq!(added, Some(Percentiles { p50: 2.0, p99: 2.0 }));
     }
 }

@@ -25,12 +25,12 @@ impl ProgressLine {
     }
 
     /// What happens now.
-    pub(crate) fn say(&self, what: &str) {
-        self.0.set_message(what.to_owned());
+    pub(crate) fn set_message(&self, message: &str) {
+        self.0.set_message(message.to_owned());
     }
 
     /// Moves on with the time until `end`.
-    pub(crate) async fn until(&self, end: Instant) {
+    pub(crate) async fn advance_until(&self, end: Instant) {
         let mut last = Instant::now();
         while last < end {
             sleep(INTERVAL.min(end - last)).await;

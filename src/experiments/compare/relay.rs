@@ -29,17 +29,17 @@ struct Links {
     sockets: Vec<UdpSocket>,
     loss: f64,
     /// The first half does not hear the others, nor they it.
-    is_cut: AtomicBool,
+    is_partitioned: AtomicBool,
     /// The datagrams that were carried, lost and cut.
     counts: [AtomicU64; 3],
 }
 
 /// Datagrams that came to the relay, by what became of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Carried {
-    pub(crate) carried: u64,
+pub(crate) struct RelayStats {
+    pub(crate) forwarded: u64,
     pub(crate) lost: u64,
-    pub(crate) cut: u64,
+    pub(crate) blocked: u64,
 }
 
 impl Relay {
@@ -62,32 +62,32 @@ impl Relay {
             nodes,
             sockets,
             loss,
-            is_cut: AtomicBool::new(false),
+            is_partitioned: AtomicBool::new(false),
             counts: Default::default(),
         });
         let mut tasks = JoinSet::new();
-        for (place, seed) in (0..links.nodes.len()).zip(seed..) {
+        for (index, seed) in (0..links.nodes.len()).zip(seed..) {
             let links = Arc::clone(&links);
-            tasks.spawn(async move { links.carry_to(place, StdRng::seed_from_u64(seed)).await });
+            tasks.spawn(async move { links.forward_to(index, StdRng::seed_from_u64(seed)).await });
         }
         Ok((Self { links, _tasks: tasks }, advertised))
     }
 
     /// Cuts the nodes into two halves, or joins them again.
-    pub(crate) fn partition(&self, is_cut: bool) {
-        self.links.is_cut.store(is_cut, Relaxed);
+    pub(crate) fn partition(&self, is_partitioned: bool) {
+        self.links.is_partitioned.store(is_partitioned, Relaxed);
     }
 
     /// What became of the datagrams so far.
-    pub(crate) fn carried(&self) -> Carried {
-        let [carried, lost, cut] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
-        Carried { carried, lost, cut }
+    pub(crate) fn stats(&self) -> RelayStats {
+        let [forwarded, lost, blocked] = self.links.counts.each_ref().map(|count| count.load(Relaxed));
+        RelayStats { forwarded, lost, blocked }
     }
 }
 
 impl Links {
-    async fn carry_to(&self, receiver: usize, mut rng: StdRng) {
-        let [carried, lost, cut] = &self.counts;
+    async fn forward_to(&self, receiver: usize, mut rng: StdRng) {
+        let [forwarded, lost, blocked] = &self.counts;
         let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
         loop {
             // A node that is gone makes the kernel report refused datagrams here, which concerns nobody.
@@ -99,14 +99,14 @@ impl Links {
             };
             let half = self.nodes.len().div_ceil(2);
             let is_across = (sender < half) != (receiver < half);
-            let counter = if is_across && self.is_cut.load(Relaxed) {
-                cut
+            let counter = if is_across && self.is_partitioned.load(Relaxed) {
+                blocked
             } else if rng.random_bool(self.loss) {
                 lost
             } else {
                 let sent = self.sockets[sender].send_to(&buffer[..length], self.nodes[receiver]);
                 // What the kernel does not take is lost, as on any network.
-                if sent.await.is_ok() { carried } else { lost }
+                if sent.await.is_ok() { forwarded } else { lost }
             };
             counter.fetch_add(1, Relaxed);
         }
@@ -120,11 +120,11 @@ mod tests {
     use super::*;
 
     /// What `to` hears when `from` writes to where `to` is advertised, and from where.
-    async fn say(from: &UdpSocket, advertised: SocketAddr, to: &UdpSocket) -> Option<SocketAddr> {
+    async fn send_hello(from: &UdpSocket, advertised: SocketAddr, to: &UdpSocket) -> Option<SocketAddr> {
         from.send_to(b"hello", advertised).await.unwrap();
         let mut buffer = [0; 16];
-        let heard = tokio::time::timeout(Duration::from_millis(300), to.recv_from(&mut buffer));
-        let (length, sender) = heard.await.ok()?.unwrap();
+        let received = tokio::time::timeout(Duration::from_millis(300), to.recv_from(&mut buffer));
+        let (length, sender) = received.await.ok()?.unwrap();
         assert_eq!(&buffer[..length], b"hello");
         Some(sender)
     }
@@ -137,17 +137,17 @@ mod tests {
         ];
         let nodes = vec![a.local_addr().unwrap(), b.local_addr().unwrap()];
         let (relay, advertised) = Relay::start(nodes, 0.0, 0).await.unwrap();
-        let answer_to = say(&a, advertised[1], &b).await.unwrap();
+        let answer_to = send_hello(&a, advertised[1], &b).await.unwrap();
         assert_eq!(answer_to, advertised[0]);
         relay.partition(true);
-        assert_eq!(say(&b, advertised[0], &a).await, None);
+        assert_eq!(send_hello(&b, advertised[0], &a).await, None);
         relay.partition(false);
-        assert!(say(&b, advertised[0], &a).await.is_some());
-        let expected = Carried {
-            carried: 2,
+        assert!(send_hello(&b, advertised[0], &a).await.is_some());
+        let expected = RelayStats {
+            forwarded: 2,
             lost: 0,
-            cut: 1,
+            blocked: 1,
         };
-        assert_eq!(relay.carried(), expected);
+        assert_eq!(relay.stats(), expected);
     }
 }

@@ -7,11 +7,11 @@ use serde::Serialize;
 use weir_core::{UnixMillis, Window};
 use weir_sim::exact::ExactLimiter;
 
-use super::load_generator::{Exchange, ExchangeOutcome};
+use super::load_generator::{RequestRecord, RequestOutcome};
 
 /// What was offered and admitted in the windows that count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
-pub(crate) struct WindowTally {
+pub(crate) struct AdmissionStats {
     /// Requests sent.
     pub(crate) offered: u64,
     /// Requests that passed.
@@ -28,66 +28,66 @@ pub(crate) struct WindowTally {
 
 /// Of a client in a window, or in the whole run if the limit has no windows.
 #[derive(Clone, Copy, Default)]
-struct ClientWindow {
+struct ClientCounts {
     offered: u64,
     admitted: u64,
     /// Admitted by an exact limiter.
-    exact: u64,
+    exact_admitted: u64,
 }
 
-impl WindowTally {
+impl AdmissionStats {
     /// Counts `exchanges` in `windows`, where each client has the limit for itself.
-    pub(crate) fn new(exchanges: &[Exchange], windows: &[Window], limit: u64) -> Self {
-        let mut counts: BTreeMap<(UnixMillis, u32), ClientWindow> = BTreeMap::new();
-        let counted = |one: &&Exchange| windows.iter().any(|window| window.start == one.window);
+    pub(crate) fn new(exchanges: &[RequestRecord], windows: &[Window], limit: u64) -> Self {
+        let mut counts: BTreeMap<(UnixMillis, u32), ClientCounts> = BTreeMap::new();
+        let counted = |one: &&RequestRecord| windows.iter().any(|window| window.start == one.window);
         for exchange in exchanges.iter().filter(counted) {
             let count = counts.entry((exchange.window, exchange.client)).or_default();
             count.offered += 1;
-            count.admitted += u64::from(exchange.outcome == ExchangeOutcome::Admitted);
-            count.exact = count.offered.min(limit);
+            count.admitted += u64::from(exchange.outcome == RequestOutcome::Admitted);
+            count.exact_admitted = count.offered.min(limit);
         }
         Self::sum(counts.into_values())
     }
 
     /// Counts all `exchanges`, and replays each client's in the order of sending against a copy of `limiter`.
-    pub(crate) fn replayed(exchanges: &[Exchange], limiter: &ExactLimiter) -> Self {
+    pub(crate) fn from_replay(exchanges: &[RequestRecord], limiter: &ExactLimiter) -> Self {
         let mut exchanges: Vec<_> = exchanges.iter().collect();
-        exchanges.sort_by_key(|one| (one.client, one.sent));
+        exchanges.sort_by_key(|one| (one.client, one.sent_at));
         let clients = exchanges.chunk_by(|one, next| one.client == next.client);
         Self::sum(clients.map(|exchanges| {
-            let (mut limiter, mut count) = (limiter.clone(), ClientWindow::default());
+            let (mut limiter, mut count) = (limiter.clone(), ClientCounts::default());
             for exchange in exchanges {
                 count.offered += 1;
-                count.admitted += u64::from(exchange.outcome == ExchangeOutcome::Admitted);
-                count.exact += u64::from(limiter.admits(exchange.sent));
+                count.admitted += u64::from(exchange.outcome == RequestOutcome::Admitted);
+                count.exact_admitted += u64::from(limiter.admits(exchange.sent_at));
             }
             count
         }))
     }
 
     /// Returns the requests that an exact limiter admits.
-    pub(crate) fn exact(&self) -> u64 {
+    pub(crate) fn exact_admitted(&self) -> u64 {
         self.admitted + self.under_admission - self.over_admission
     }
 
-    fn sum(counts: impl Iterator<Item = ClientWindow>) -> Self {
+    fn sum(counts: impl Iterator<Item = ClientCounts>) -> Self {
         let mut tally = Self::default();
         for count in counts {
-            let fitting = count.exact;
+            let exact = count.exact_admitted;
             tally.offered += count.offered;
             tally.admitted += count.admitted;
-            tally.over_admission += count.admitted.saturating_sub(fitting);
-            tally.under_admission += fitting.saturating_sub(count.admitted);
-            tally.worst_window_ratio = tally.worst_window_ratio.max(ratio(count.admitted, fitting));
+            tally.over_admission += count.admitted.saturating_sub(exact);
+            tally.under_admission += exact.saturating_sub(count.admitted);
+            tally.worst_window_ratio = tally.worst_window_ratio.max(ratio(count.admitted, exact));
         }
-        tally.ratio = ratio(tally.admitted, tally.exact());
+        tally.ratio = ratio(tally.admitted, tally.exact_admitted());
         tally
     }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "both counts are far below 2^52")]
-fn ratio(count: u64, of: u64) -> f64 {
-    count as f64 / of.max(1) as f64
+fn ratio(count: u64, total: u64) -> f64 {
+    count as f64 / total.max(1) as f64
 }
 
 /// Two percentiles in milliseconds.
@@ -101,7 +101,7 @@ pub(crate) struct Percentiles {
 
 impl Percentiles {
     /// Of `times`, which it sorts; `None` when there are none.
-    pub(crate) fn of(times: &mut [Duration]) -> Option<Self> {
+    pub(crate) fn from_times(times: &mut [Duration]) -> Option<Self> {
         times.sort_unstable();
         Some(Self {
             p50: millis(percentile(times, 50)?),
@@ -124,9 +124,9 @@ pub(crate) fn millis(time: Duration) -> f64 {
 mod tests {
     use super::*;
 
-    fn exchange(window: u64, client: u32, outcome: ExchangeOutcome) -> Exchange {
-        Exchange {
-            sent: Duration::ZERO,
+    fn exchange(window: u64, client: u32, outcome: RequestOutcome) -> RequestRecord {
+        RequestRecord {
+            sent_at: Duration::ZERO,
             node: 0,
             client,
             window: UnixMillis(window),
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn over_and_under_admission_are_told_apart_by_client_and_window() {
-        use crate::compare::load_generator::ExchangeOutcome::{Admitted, Denied};
+        use crate::compare::load_generator::RequestOutcome::{Admitted, Denied};
         let window = |start| Window {
             start: UnixMillis(start),
             end: UnixMillis(start + 10),
@@ -154,8 +154,8 @@ mod tests {
             // In a window that does not count.
             exchange(30, 0, Admitted),
         ];
-        let tally = WindowTally::new(&exchanges, &[window(10), window(20)], 2);
-        let expected = WindowTally {
+        let tally = AdmissionStats::new(&exchanges, &[window(10), window(20)], 2);
+        let expected = AdmissionStats {
             offered: 6,
             admitted: 5,
             ratio: 1.0,
@@ -164,12 +164,12 @@ mod tests {
             under_admission: 1,
         };
         assert_eq!(tally, expected);
-        assert_eq!(WindowTally::new(&[], &[], 2), WindowTally::default());
+        assert_eq!(AdmissionStats::new(&[], &[], 2), AdmissionStats::default());
     }
 
     #[test]
     fn each_client_is_replayed_in_order_against_its_own_bucket() {
-        use crate::compare::load_generator::ExchangeOutcome::{Admitted, Denied};
+        use crate::compare::load_generator::RequestOutcome::{Admitted, Denied};
         let exchanges = [
             (1_000, 0, Admitted),
             (0, 0, Admitted),
@@ -177,12 +177,12 @@ mod tests {
             (0, 1, Admitted),
             (2_000, 1, Denied),
         ];
-        let exchanges = exchanges.map(|(sent, client, outcome)| Exchange {
-            sent: Duration::from_millis(sent),
+        let exchanges = exchanges.map(|(sent, client, outcome)| RequestRecord {
+            sent_at: Duration::from_millis(sent),
             ..exchange(0, client, outcome)
         });
         let bucket = ExactLimiter::new("1/second burst 1".parse().unwrap(), Duration::ZERO).unwrap();
-        let expected = WindowTally {
+        let expected = AdmissionStats {
             offered: 5,
             admitted: 4,
             ratio: 1.0,
@@ -190,16 +190,16 @@ mod tests {
             over_admission: 1,
             under_admission: 1,
         };
-        assert_eq!(WindowTally::replayed(&exchanges, &bucket), expected);
+        assert_eq!(AdmissionStats::from_replay(&exchanges, &bucket), expected);
     }
 
     #[test]
     fn percentiles_are_of_the_nearest_rank() {
         let mut times: Vec<_> = (1..=200).rev().map(Duration::from_millis).collect();
-        let all = Percentiles::of(&mut times).unwrap();
+        let all = Percentiles::from_times(&mut times).unwrap();
         assert_eq!((all.p50, all.p99), (100.0, 198.0));
-        let one = Percentiles::of(&mut [Duration::from_millis(7)]).unwrap();
+        let one = Percentiles::from_times(&mut [Duration::from_millis(7)]).unwrap();
         assert_eq!((one.p50, one.p99), (7.0, 7.0));
-        assert_eq!(Percentiles::of(&mut []), None);
+        assert_eq!(Percentiles::from_times(&mut []), None);
     }
 }

@@ -7,18 +7,18 @@ use weir_core::SyncMode;
 
 use super::args::CompareArgs;
 use super::fault;
-use super::plan::Contestant;
-use super::probes::{NEAR, NEAR_LIMIT};
+use super::plan::ComparedMode;
+use super::probes::{PROBE_RULE, PROBE_LIMIT};
 use super::relay::Relay;
 use crate::echo::CLIENT_HEADER;
-use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream};
+use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream};
 
 /// Everything that was started for one contestant. Dropping it ends all of it.
 #[derive(Default)]
-pub(crate) struct Stage {
+pub(crate) struct Testbed {
     pub(crate) processes: Processes,
     /// Where clients ask.
-    pub(crate) listens: Vec<String>,
+    pub(crate) addresses: Vec<String>,
     /// `None` where others run the nodes.
     pub(crate) upstream: Option<Upstream>,
     /// `None` unless the nodes are Weir's, and were started here.
@@ -26,44 +26,44 @@ pub(crate) struct Stage {
     pub(crate) relay: Option<Relay>,
 }
 
-impl Stage {
+impl Testbed {
     /// Starts nodes that decide as `contestant` does.
-    pub(crate) async fn start(contestant: Contestant, args: &CompareArgs) -> anyhow::Result<Self> {
-        let mut stage = Self::default();
-        let upstream = Upstream::start(&mut stage.processes).await?;
+    pub(crate) async fn start(contestant: ComparedMode, args: &CompareArgs) -> anyhow::Result<Self> {
+        let mut testbed = Self::default();
+        let upstream = Upstream::start(&mut testbed.processes).await?;
         // The latency probes keep the fast upstream.
-        let slow = match args.slot_time() {
-            Some(delay) => Some(Upstream::start_as(&mut stage.processes, "the slow upstream", delay).await?),
+        let slow = match args.response_time() {
+            Some(delay) => Some(Upstream::start_named(&mut testbed.processes, "the slow upstream", delay).await?),
             None => None,
         };
         let config = config(args, slow.as_ref().unwrap_or(&upstream), &upstream);
         match contestant {
-            Contestant::Mode(mode) => stage.start_cluster(mode, &[], &config, args).await?,
-            Contestant::Eventual => {
+            ComparedMode::Mode(mode) => testbed.start_cluster(mode, &[], &config, args).await?,
+            ComparedMode::Eventual => {
                 let flags = ["--confirmation-wait", "0s"];
-                stage
+                testbed
                     .start_cluster(SyncMode::Gossip, &flags, &config, args)
                     .await?;
             }
-            Contestant::Redis | Contestant::AsItIs => stage.start_references(&upstream, args).await?,
+            ComparedMode::Redis | ComparedMode::AsItIs => testbed.start_references(&upstream, args).await?,
         }
-        stage.upstream = Some(slow.unwrap_or(upstream));
-        Ok(stage)
+        testbed.upstream = Some(slow.unwrap_or(upstream));
+        Ok(testbed)
     }
 
     /// Nodes that run already.
-    pub(crate) fn of(targets: &[String]) -> Self {
+    pub(crate) fn external(targets: &[String]) -> Self {
         Self {
-            listens: targets.to_vec(),
+            addresses: targets.to_vec(),
             ..Self::default()
         }
     }
 
-    /// What the process of each node is called, in the order of `listens`.
+    /// What the process of each node is called, in the order of `addresses`.
     pub(crate) fn process_names(&self) -> Vec<String> {
         match &self.cluster {
-            Some(cluster) => cluster.nodes.iter().map(Node::process).collect(),
-            None => (1..=self.listens.len()).map(gateway_name).collect(),
+            Some(cluster) => cluster.nodes.iter().map(Node::process_name).collect(),
+            None => (1..=self.addresses.len()).map(gateway_name).collect(),
         }
     }
 
@@ -74,8 +74,8 @@ impl Stage {
         config: &str,
         args: &CompareArgs,
     ) -> anyhow::Result<()> {
-        let mut gossip = Gossip::on_free_ports(args.nodes)?;
-        let loss = fault::loss(&args.faults);
+        let mut gossip = GossipPorts::reserve(args.nodes)?;
+        let loss = fault::loss_rate(&args.faults);
         if loss > 0.0 || !fault::partitions(&args.faults).is_empty() {
             let (relay, advertised) = Relay::start(gossip.advertised, loss, args.seed).await?;
             self.relay = Some(relay);
@@ -84,13 +84,13 @@ impl Stage {
         let mode = mode.to_string();
         let flags = ["--sync-mode", &mode, "--ratelimit-listen", "127.0.0.1:0"];
 
-        let setup = Setup {
+        let setup = ClusterSetup {
             config,
             flags: &[&flags[..], more_flags].concat(),
             gossip,
         };
         let cluster = Cluster::start(&mut self.processes, setup).await?;
-        self.listens = cluster.nodes.iter().map(|node| node.listen.clone()).collect();
+        self.addresses = cluster.nodes.iter().map(|node| node.listen.clone()).collect();
         self.cluster = Some(cluster);
         Ok(())
     }
@@ -113,7 +113,7 @@ impl Stage {
         for number in 1..=args.nodes {
             let name = gateway_name(number.into());
             let address = self.processes.start(&name, &flags, "listening on ").await?;
-            self.listens.push(address);
+            self.addresses.push(address);
         }
         Ok(())
     }
@@ -124,16 +124,16 @@ fn gateway_name(number: usize) -> String {
 }
 
 /// The file of every node: the rule that is judged on every path but those of the probes, which have their own.
-fn config(args: &CompareArgs, judged: &Upstream, probed: &Upstream) -> String {
+fn config(args: &CompareArgs, measured: &Upstream, probed: &Upstream) -> String {
     let (nodes, limit, by, period) = (args.nodes, args.limit, &args.limit_by, args.traffic_period());
-    let (judged, probed) = (&judged.address, &probed.address);
+    let (measured, probed) = (&measured.address, &probed.address);
     // Otherwise the probes warm up the connections for the traffic that is judged.
-    let (upstream, more) = if judged == probed {
+    let (upstream, more) = if measured == probed {
         ("upstream", String::new())
     } else {
         (
             "slow",
-            format!(", {{name: slow, targets: [\"http://{judged}\"]}}"),
+            format!(", {{name: slow, targets: [\"http://{measured}\"]}}"),
         )
     };
     let mut yaml = format!(
@@ -142,7 +142,7 @@ fn config(args: &CompareArgs, judged: &Upstream, probed: &Upstream) -> String {
          upstreams: [{{name: upstream, targets: [\"http://{probed}\"]}}{more}]\n\
          routes:\n  - {{name: judged, path_prefix: /, upstream: {upstream}}}\n"
     );
-    for name in ["free", "latency", NEAR] {
+    for name in ["free", "latency", PROBE_RULE] {
         let _ = writeln!(
             yaml,
             "  - {{name: {name}, path_prefix: /{name}, upstream: upstream}}"
@@ -152,7 +152,7 @@ fn config(args: &CompareArgs, judged: &Upstream, probed: &Upstream) -> String {
         yaml,
         "rules:\n  - {{name: judged, route: judged, by: \"{by}\", windows: [{limit}]}}\n  \
          - {{name: latency, route: latency, by: \"header:{CLIENT_HEADER}\", windows: [{limit}]}}\n  \
-         - {{name: {NEAR}, route: {NEAR}, by: \"header:{CLIENT_HEADER}\", windows: [{NEAR_LIMIT}/{period}]}}"
+         - {{name: {PROBE_RULE}, route: {PROBE_RULE}, by: \"header:{CLIENT_HEADER}\", windows: [{PROBE_LIMIT}/{period}]}}"
     );
     yaml
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use weir_core::SyncMode;
 use weir_sim::exact;
 
-use super::plan::{Contestant, Pattern};
+use super::plan::{ComparedMode, Pattern};
 use crate::compare::args::{CompareArgs, in_flight_max, refill_time};
 use crate::compare::{fault, load_generator};
 
@@ -22,22 +22,22 @@ const REQUESTS_MAX: u64 = 3_000_000;
 const IN_FLIGHT_MAX: u64 = 500;
 
 /// The default of `--modes`.
-pub(super) const DEFAULT_MODES: [Contestant; 3] = [
-    Contestant::Mode(SyncMode::Local),
-    Contestant::Mode(SyncMode::Gossip),
-    Contestant::Mode(SyncMode::Bounded),
+pub(super) const DEFAULT_MODES: [ComparedMode; 3] = [
+    ComparedMode::Mode(SyncMode::Local),
+    ComparedMode::Mode(SyncMode::Gossip),
+    ComparedMode::Mode(SyncMode::Bounded),
 ];
 
 /// Returns the modes to measure, and the reasons for omitting default modes. A running cluster whose mode nobody may
 /// change is measured once.
-pub(super) fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<Contestant>, Vec<String>)> {
+pub(super) fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<ComparedMode>, Vec<String>)> {
     if !args.targets.is_empty() && args.admin.is_none() {
-        return Ok((vec![Contestant::AsItIs], Vec::new()));
+        return Ok((vec![ComparedMode::AsItIs], Vec::new()));
     }
     let (mut modes, mut omitted) = (Vec::new(), Vec::new());
     for contestant in &args.modes {
         let checked = match contestant {
-            Contestant::Mode(mode) => exact::check_mode(args.limit, *mode),
+            ComparedMode::Mode(mode) => exact::check_mode(args.limit, *mode),
             _ => Ok(()),
         };
         match checked {
@@ -53,10 +53,10 @@ pub(super) fn contestants(args: &CompareArgs) -> anyhow::Result<(Vec<Contestant>
 
 /// Returns a warning for each flag that the other flags make ineffective.
 pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'static str> {
-    let has_loss = fault::loss(&args.faults) > 0.0;
+    let has_loss = fault::loss_rate(&args.faults) > 0.0;
     let has_network_fault = has_loss || !fault::partitions(&args.faults).is_empty();
-    let counts_alone =
-        |mode: &Contestant| matches!(mode, Contestant::Mode(SyncMode::Local) | Contestant::Redis);
+    let ignores_gossip =
+        |mode: &ComparedMode| matches!(mode, ComparedMode::Mode(SyncMode::Local) | ComparedMode::Redis);
     let warnings = [
         (
             !args.targets.is_empty() && args.admin.is_none() && args.modes != DEFAULT_MODES,
@@ -67,7 +67,7 @@ pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'st
             "warning: --seed has no effect, because only `--pattern zipf` and `--fault loss` are random",
         ),
         (
-            has_network_fault && args.modes.iter().all(counts_alone),
+            has_network_fault && args.modes.iter().all(ignores_gossip),
             "warning: partitions and loss affect only gossip between nodes, which the modes `local` and `redis` do not rely on",
         ),
     ];
@@ -79,12 +79,12 @@ pub(super) fn ineffective_flags(args: &CompareArgs) -> impl Iterator<Item = &'st
 /// Checks that the limit can be measured with the other flags.
 fn check_limit(args: &CompareArgs) -> anyhow::Result<()> {
     exact::check_limit(args.limit, args.upstream_delay)?;
-    if args.modes.contains(&Contestant::Redis) {
+    if args.modes.contains(&ComparedMode::Redis) {
         crate::reference_gateway::check_limit(args.limit)?;
     }
     let (limit, in_flight) = (args.limit, in_flight_max(args));
     ensure!(
-        args.targets.is_empty() || args.slot_time().is_none(),
+        args.targets.is_empty() || args.response_time().is_none(),
         "`{limit}` is measured at an upstream that this command starts: omit --target"
     );
     ensure!(
@@ -121,10 +121,10 @@ pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
         "too many requests per mode ({requests}): lower --rate or --duration to send at most {REQUESTS_MAX}"
     );
     anyhow::ensure!(
-        args.targets.is_empty() || !args.modes.contains(&Contestant::Eventual),
+        args.targets.is_empty() || !args.modes.contains(&ComparedMode::Eventual),
         "the mode `eventual` requires a restart with --confirmation-wait 0s: remove it from --modes, or omit --target"
     );
-    let has_redis = args.modes.contains(&Contestant::Redis);
+    let has_redis = args.modes.contains(&ComparedMode::Redis);
     ensure!(
         has_redis || args.redis.is_none(),
         "--redis requires the mode `redis`: add it to --modes"
@@ -134,13 +134,13 @@ pub(super) fn check(args: &CompareArgs) -> anyhow::Result<()> {
         "the mode `redis` requires a server: add --redis HOST:PORT"
     );
     ensure!(
-        args.clients == 1 || load_generator::tells_apart(&args.limit_by),
+        args.clients == 1 || load_generator::separates_clients(&args.limit_by),
         "{} clients would share one limit when counted by `{}`: remove --clients or change --limit-by",
         args.clients,
         args.limit_by
     );
-    let objection = fault::objection(&args.faults, args.nodes, args.duration);
-    ensure!(objection.is_none(), "{}", objection.unwrap_or_default());
+    let problem = fault::find_problem(&args.faults, args.nodes, args.duration);
+    ensure!(problem.is_none(), "{}", problem.unwrap_or_default());
     args.report.as_deref().map_or(Ok(()), ensure_writable)
 }
 
@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     fn checked(flags: &[&str]) -> anyhow::Result<()> {
-        check(&CompareArgs::of(flags))
+        check(&CompareArgs::from_flags(flags))
     }
 
     #[test]
@@ -181,13 +181,13 @@ mod tests {
 
     #[test]
     fn bounded_mode_is_omitted_by_default_and_refused_on_request() {
-        assert_eq!(contestants(&CompareArgs::of(&[])).unwrap().0, DEFAULT_MODES);
+        assert_eq!(contestants(&CompareArgs::from_flags(&[])).unwrap().0, DEFAULT_MODES);
         for limit in ["10/hour burst 50", "20 concurrent"] {
             checked(&["--limit", limit]).unwrap();
-            let (modes, omitted) = contestants(&CompareArgs::of(&["--limit", limit])).unwrap();
+            let (modes, omitted) = contestants(&CompareArgs::from_flags(&["--limit", limit])).unwrap();
             assert_eq!(modes, DEFAULT_MODES[..2]);
             assert!(omitted[0].contains("partition"), "{omitted:?}");
-            let asked = CompareArgs::of(&["--limit", limit, "--modes", "gossip,bounded"]);
+            let asked = CompareArgs::from_flags(&["--limit", limit, "--modes", "gossip,bounded"]);
             let error = contestants(&asked).unwrap_err().to_string();
             assert!(error.contains("remove `bounded` from --modes"), "{error}");
         }
@@ -202,7 +202,7 @@ mod tests {
             ("--fault partition:1s..2s --modes local", "--modes gossip"),
         ] {
             let count =
-                |flags: &str| ineffective_flags(&CompareArgs::of(&Vec::from_iter(flags.split(' ')))).count();
+                |flags: &str| ineffective_flags(&CompareArgs::from_flags(&Vec::from_iter(flags.split(' ')))).count();
             assert_eq!(
                 [count(ineffective), count(&format!("{ineffective} {remedy}"))],
                 [1, 0],

@@ -10,33 +10,33 @@ use crate::echo::CLIENT_HEADER;
 use crate::local_cluster::Node;
 
 /// What the names of Kong's headers begin with; the window's name follows.
-const REMAINING: &str = "x-ratelimit-remaining-";
+const REMAINING_PREFIX: &str = "x-ratelimit-remaining-";
 
 /// One client, which every node counts under the same name. Its connections lead to the nodes in turn.
 #[derive(Debug)]
-pub(super) struct RoundRobin {
+pub(super) struct DemoClient {
     path: String,
     headers: HeaderMap,
     connections: Vec<Client>,
-    turn: usize,
+    next_index: usize,
 }
 
 /// What the client read off one answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct NodeAnswer {
+pub(super) struct NodeResponse {
     /// 200 or 429.
     pub(super) status: StatusCode,
     /// The node that answered.
     pub(super) node: String,
     /// The window it counted in: start in Unix milliseconds.
-    pub(super) window: String,
+    pub(super) window_start: String,
     /// The window's name, as in `X-RateLimit-Remaining-Minute`.
     pub(super) window_name: String,
     /// What is left in that window.
     pub(super) remaining: String,
 }
 
-impl RoundRobin {
+impl DemoClient {
     /// A client that is counted as `identity`, and asks for `/path` over so many `connections`.
     pub(super) fn new(
         identity: &str,
@@ -49,45 +49,45 @@ impl RoundRobin {
             path: format!("/{path}"),
             headers: HeaderMap::from_iter([(CLIENT_HEADER, HeaderValue::from_str(identity)?)]),
             connections: clients_for(addresses.take(connections))?,
-            turn: 0,
+            next_index: 0,
         })
     }
 
     /// Sends one request to the node whose turn it is, and reads the whole answer.
-    pub(super) async fn send(&mut self) -> anyhow::Result<NodeAnswer> {
-        let turn = self.turn % self.connections.len();
-        self.turn += 1;
-        ask(&mut self.connections[turn], &self.path, &self.headers).await
+    pub(super) async fn send(&mut self) -> anyhow::Result<NodeResponse> {
+        let index = self.next_index % self.connections.len();
+        self.next_index += 1;
+        fetch(&mut self.connections[index], &self.path, &self.headers).await
     }
 
     /// Opens all connections, then sends one request on each at once, and reads all answers.
-    pub(super) async fn burst(mut self) -> anyhow::Result<Vec<NodeAnswer>> {
+    pub(super) async fn burst(mut self) -> anyhow::Result<Vec<NodeResponse>> {
         for connection in &mut self.connections {
             connection.connect().await?;
         }
-        let mut asking = JoinSet::new();
+        let mut requests = JoinSet::new();
         for mut connection in self.connections {
             let (path, headers) = (self.path.clone(), self.headers.clone());
-            asking.spawn(async move { ask(&mut connection, &path, &headers).await });
+            requests.spawn(async move { fetch(&mut connection, &path, &headers).await });
         }
         let mut answers = Vec::new();
-        while let Some(answer) = asking.join_next().await {
+        while let Some(answer) = requests.join_next().await {
             answers.push(answer??);
         }
         Ok(answers)
     }
 }
 
-async fn ask(connection: &mut Client, path: &str, headers: &HeaderMap) -> anyhow::Result<NodeAnswer> {
+async fn fetch(connection: &mut Client, path: &str, headers: &HeaderMap) -> anyhow::Result<NodeResponse> {
     let response = connection
         .request(Method::GET, path, headers.clone(), Bytes::new())
         .await?;
-    NodeAnswer::read(&response)
+    NodeResponse::parse(&response)
         .with_context(|| format!("invalid response from http://{}", connection.authority()))
 }
 
-impl NodeAnswer {
-    fn read(response: &Response) -> anyhow::Result<Self> {
+impl NodeResponse {
+    fn parse(response: &Response) -> anyhow::Result<Self> {
         let status = response.status;
         if !matches!(status, StatusCode::OK | StatusCode::TOO_MANY_REQUESTS) {
             bail!("expected 200 or 429, got {status}: {}", response.excerpt());
@@ -101,15 +101,15 @@ impl NodeAnswer {
         let window_name = response
             .headers
             .keys()
-            .find_map(|name| name.as_str().strip_prefix(REMAINING));
+            .find_map(|name| name.as_str().strip_prefix(REMAINING_PREFIX));
         let window_name =
-            window_name.with_context(|| format!("{status} response is missing the `{REMAINING}…` header"))?;
+            window_name.with_context(|| format!("{status} response is missing the `{REMAINING_PREFIX}…` header"))?;
         Ok(Self {
             status,
             node: text("x-weir-node")?,
-            window: text("x-weir-window")?,
+            window_start: text("x-weir-window")?,
             window_name: capitalized(window_name),
-            remaining: text(&format!("{REMAINING}{window_name}"))?,
+            remaining: text(&format!("{REMAINING_PREFIX}{window_name}"))?,
         })
     }
 }
@@ -147,9 +147,9 @@ mod tests {
             ("x-ratelimit-limit-minute", "5"),
             ("x-ratelimit-remaining-minute", "3"),
         ];
-        let answer = NodeAnswer::read(&response(429, &headers)).unwrap();
+        let answer = NodeResponse::parse(&response(429, &headers)).unwrap();
         assert_eq!(
-            (answer.node.as_str(), answer.window.as_str()),
+            (answer.node.as_str(), answer.window_start.as_str()),
             ("b", "1700000040000")
         );
         assert_eq!(
@@ -157,14 +157,14 @@ mod tests {
             ("Minute", "3")
         );
         assert!(
-            NodeAnswer::read(&response(200, &headers[..3])).is_err(),
+            NodeResponse::parse(&response(200, &headers[..3])).is_err(),
             "nothing says what remains"
         );
     }
 
     #[test]
     fn an_answer_that_is_neither_admitted_nor_denied_is_an_error_that_shows_it() {
-        let error = NodeAnswer::read(&response(502, &[])).unwrap_err().to_string();
+        let error = NodeResponse::parse(&response(502, &[])).unwrap_err().to_string();
         assert!(error.contains("502") && error.contains("why"), "{error}");
     }
 }

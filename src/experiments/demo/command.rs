@@ -9,17 +9,17 @@ use weir_core::SyncMode;
 use weir_telemetry::clock::wall_clock;
 
 use crate::args::DemoArgs;
-use crate::demo::client::{NodeAnswer, RoundRobin};
+use crate::demo::client::{NodeResponse, DemoClient};
 use crate::demo::report::{ModeResult, Report};
-use crate::demo::scenario::{MODES, Pattern, Scene, config};
-use crate::local_cluster::{Cluster, Gossip, Node, Processes, Setup, Upstream, interruption};
+use crate::demo::scenario::{MODES, Pattern, Scenario, config};
+use crate::local_cluster::{Cluster, GossipPorts, Node, Processes, ClusterSetup, Upstream, wait_for_interrupt};
 
 /// Longest the demo takes, whatever happens.
-const TIME_MAX: Duration = Duration::from_secs(45);
+const DEMO_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Most requests per mode: at several times what one takes, they fit into the ten seconds of the shortest window that
 /// is chosen here.
-pub(super) const SENT_MAX: u64 = 4_000;
+pub(super) const REQUESTS_MAX: u64 = 4_000;
 
 /// A machine that stalls can still carry a run over the end of a window; then it is done again.
 const ATTEMPTS_MAX: usize = 3;
@@ -34,12 +34,12 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
     let mut report = Report::new(io::stdout(), args.json);
     let mut processes = Processes::default();
     let outcome = tokio::select! {
-        outcome = tokio::time::timeout(TIME_MAX, plan.show(&mut processes, &mut report)) => {
-            outcome.unwrap_or_else(|_| Err(anyhow::anyhow!("the demo timed out after {TIME_MAX:?}")))
+        outcome = tokio::time::timeout(DEMO_TIMEOUT, plan.run(&mut processes, &mut report)) => {
+            outcome.unwrap_or_else(|_| Err(anyhow::anyhow!("the demo timed out after {DEMO_TIMEOUT:?}")))
         }
-        interrupted = interruption() => Err(interrupted),
+        interrupted = wait_for_interrupt() => Err(interrupted),
     };
-    processes.kill().await;
+    processes.kill_all().await;
     outcome
 }
 
@@ -48,7 +48,7 @@ pub async fn run(args: &DemoArgs) -> anyhow::Result<()> {
 pub(super) struct DemoPlan {
     nodes: u16,
     /// In the order in which they are shown.
-    scenes: Vec<Scene>,
+    scenarios: Vec<Scenario>,
 }
 
 impl DemoPlan {
@@ -59,52 +59,52 @@ impl DemoPlan {
             "the demo shows only windows, not `{limit}`: use a --limit such as `5/minute`, or run `weir compare` \
              for a token bucket or concurrency limit"
         );
-        let scenes = [Pattern::Sequential, Pattern::Burst]
-            .map(|pattern| MODES.map(|mode| Scene::new(mode, pattern, nodes, limit)))
+        let scenarios = [Pattern::Sequential, Pattern::Burst]
+            .map(|pattern| MODES.map(|mode| Scenario::new(mode, pattern, nodes, limit)))
             .concat();
-        for scene in &scenes {
+        for scenario in &scenarios {
             ensure!(
-                scene.sent <= SENT_MAX,
+                scenario.requests <= REQUESTS_MAX,
                 "a limit of {} on {nodes} nodes requires {} requests per mode, but the demo sends at most \
-                 {SENT_MAX} to finish within {TIME_MAX:?}: use a smaller limit",
-                scene.limit.limit.hits(),
-                scene.sent
+                 {REQUESTS_MAX} to finish within {DEMO_TIMEOUT:?}: use a smaller limit",
+                scenario.limit.limit.hits(),
+                scenario.requests
             );
             ensure!(
-                scene.time_needed() <= scene.limit.period.nominal(),
+                scenario.time_budget() <= scenario.limit.period.nominal(),
                 "{} requests may take {:?}, which is longer than the window of `{}`: use a longer window \
                  or a smaller limit",
-                scene.sent,
-                scene.time_needed(),
-                scene.limit
+                scenario.requests,
+                scenario.time_budget(),
+                scenario.limit
             );
         }
-        Ok(Self { nodes, scenes })
+        Ok(Self { nodes, scenarios })
     }
 
-    async fn show(&self, processes: &mut Processes, report: &mut Report<Stdout>) -> anyhow::Result<()> {
+    async fn run(&self, processes: &mut Processes, report: &mut Report<Stdout>) -> anyhow::Result<()> {
         let upstream = Upstream::start(processes).await?;
-        let setup = Setup {
-            config: &config(&self.scenes, &upstream.address, self.nodes),
+        let setup = ClusterSetup {
+            config: &config(&self.scenarios, &upstream.address, self.nodes),
             flags: &[],
-            gossip: Gossip::on_free_ports(self.nodes)?,
+            gossip: GossipPorts::reserve(self.nodes)?,
         };
         let cluster = Cluster::start(processes, setup).await?;
-        report.cluster(&upstream, &cluster)?;
+        report.print_cluster(&upstream, &cluster)?;
         let mut runs = Vec::new();
-        for scene in &self.scenes {
-            report.begin(scene)?;
-            let admitted = scene.run((&upstream, &cluster), processes, report).await?;
-            let run = ModeResult::new(scene, self.nodes, admitted);
-            report.end(&run)?;
+        for scenario in &self.scenarios {
+            report.print_intro(scenario)?;
+            let admitted = scenario.run((&upstream, &cluster), processes, report).await?;
+            let run = ModeResult::new(scenario, self.nodes, admitted);
+            report.print_result(&run)?;
             runs.push(run);
         }
-        report.finish(&runs)?;
+        report.print_summary(&runs)?;
         Ok(())
     }
 }
 
-impl Scene {
+impl Scenario {
     /// Sends all requests within one window, as a client that no node has counted yet, and gives how many were
     /// admitted.
     async fn run(
@@ -115,33 +115,33 @@ impl Scene {
     ) -> anyhow::Result<u64> {
         for attempt in 1..=ATTEMPTS_MAX {
             if self.mode == SyncMode::Bounded {
-                cluster.shares(processes).await?;
+                cluster.wait_for_shares(processes).await?;
             }
-            tokio::time::sleep(self.time_to_wait(wall_clock())).await;
+            tokio::time::sleep(self.start_delay(wall_clock())).await;
             if self.mode == SyncMode::Bounded {
-                cluster.shares(processes).await?;
+                cluster.wait_for_shares(processes).await?;
             }
             let identity = format!("{}-{attempt}", self.name());
             let before = upstream.requests().await?;
-            let answers = match self.pattern {
-                Pattern::Sequential => self.one_by_one(&identity, &cluster.nodes, report).await?,
+            let responses = match self.pattern {
+                Pattern::Sequential => self.send_sequentially(&identity, &cluster.nodes, report).await?,
                 Pattern::Burst => {
-                    RoundRobin::new(
+                    DemoClient::new(
                         &identity,
                         &cluster.nodes,
                         &self.name(),
-                        usize::try_from(self.sent)?,
+                        usize::try_from(self.requests)?,
                     )?
                     .burst()
                     .await?
                 }
             };
             let received = upstream.requests().await? - before;
-            if answers.iter().any(|answer| answer.window != answers[0].window) {
-                report.straddled()?;
+            if responses.iter().any(|response| response.window_start != responses[0].window_start) {
+                report.print_retry()?;
                 continue;
             }
-            let admitted = answers.iter().filter(|answer| answer.status == StatusCode::OK);
+            let admitted = responses.iter().filter(|response| response.status == StatusCode::OK);
             let admitted = u64::try_from(admitted.count())?;
             ensure!(
                 received == admitted,
@@ -153,28 +153,28 @@ impl Scene {
             "in all {ATTEMPTS_MAX} attempts, the window of `{}` ended before {} requests were sent: use a \
              longer window",
             self.limit,
-            self.sent
+            self.requests
         )
     }
 
-    async fn one_by_one(
+    async fn send_sequentially(
         self,
         identity: &str,
         nodes: &[Node],
         report: &mut Report<Stdout>,
-    ) -> anyhow::Result<Vec<NodeAnswer>> {
-        let mut client = RoundRobin::new(identity, nodes, &self.name(), nodes.len())?;
-        let mut answers: Vec<NodeAnswer> = Vec::new();
-        for number in 1..=self.sent {
-            let answer = client.send().await?;
-            report.answer(number, &answer)?;
-            let same_window = answers.first().is_none_or(|first| first.window == answer.window);
-            answers.push(answer);
+    ) -> anyhow::Result<Vec<NodeResponse>> {
+        let mut client = DemoClient::new(identity, nodes, &self.name(), nodes.len())?;
+        let mut responses: Vec<NodeResponse> = Vec::new();
+        for number in 1..=self.requests {
+            let response = client.send().await?;
+            report.print_response(number, &response)?;
+            let same_window = responses.first().is_none_or(|first| first.window_start == response.window_start);
+            responses.push(response);
             if !same_window {
                 break;
             }
         }
-        Ok(answers)
+        Ok(responses)
     }
 }
 
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn a_limit_that_does_not_fit_into_the_time_or_the_window_is_refused() {
-        assert_eq!(plan(3, "1000/hour").unwrap().scenes[0].sent, SENT_MAX);
+        assert_eq!(plan(3, "1000/hour").unwrap().scenarios[0].requests, REQUESTS_MAX);
         assert!(plan(3, "1001/hour").is_err());
         assert!(plan(3, "5/second").is_ok());
         assert!(plan(3, "500/second").is_err());

@@ -6,8 +6,8 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde::Serialize;
 use weir_core::SyncMode;
 
-use super::client::NodeAnswer;
-use super::scenario::{Pattern, Scene};
+use super::client::NodeResponse;
+use super::scenario::{Pattern, Scenario};
 use crate::local_cluster::{Cluster, Upstream};
 
 /// The result of one mode.
@@ -34,15 +34,15 @@ pub(super) struct ModeResult {
 impl ModeResult {
     /// What `scene` came to on `nodes` nodes.
     #[expect(clippy::cast_precision_loss, reason = "both counts are far below 2^52")]
-    pub(super) fn new(scene: &Scene, nodes: u16, admitted: u64) -> Self {
-        let limit = scene.limit.limit.hits();
+    pub(super) fn new(scenario: &Scenario, nodes: u16, admitted: u64) -> Self {
+        let limit = scenario.limit.limit.hits();
         Self {
-            mode: scene.mode,
-            pattern: scene.pattern,
+            mode: scenario.mode,
+            pattern: scenario.pattern,
             nodes,
             limit,
-            window: scene.limit.period.to_string(),
-            sent: scene.sent,
+            window: scenario.limit.period.to_string(),
+            sent: scenario.requests,
             admitted,
             ratio: admitted as f64 / limit as f64,
         }
@@ -53,45 +53,45 @@ impl ModeResult {
 #[derive(Debug)]
 pub(super) struct Report<W> {
     out: W,
-    json: bool,
+    is_json: bool,
 }
 
 impl<W: Write> Report<W> {
     pub(super) fn new(out: W, json: bool) -> Self {
-        Self { out, json }
+        Self { out, is_json: json }
     }
 
     /// The cluster stands.
-    pub(super) fn cluster(&mut self, upstream: &Upstream, cluster: &Cluster) -> io::Result<()> {
-        self.line(format_args!("upstream http://{}", upstream.address))?;
+    pub(super) fn print_cluster(&mut self, upstream: &Upstream, cluster: &Cluster) -> io::Result<()> {
+        self.print_line(format_args!("upstream http://{}", upstream.address))?;
         for node in &cluster.nodes {
             let (id, listen, admin) = (&node.id, &node.listen, &node.admin);
-            self.line(format_args!("node {id:<3} http://{listen}, admin http://{admin}"))?;
+            self.print_line(format_args!("node {id:<3} http://{listen}, admin http://{admin}"))?;
         }
-        self.line("\nAll nodes have joined the cluster.")
+        self.print_line("\nAll nodes have joined the cluster.")
     }
 
     /// Requests of `scene` begin.
-    pub(super) fn begin(&mut self, scene: &Scene) -> io::Result<()> {
-        let what = match scene.mode {
+    pub(super) fn print_intro(&mut self, scenario: &Scenario) -> io::Result<()> {
+        let behavior = match scenario.mode {
             SyncMode::Local => "each node counts independently",
             SyncMode::Gossip => "the nodes replicate their counters",
             SyncMode::Bounded => "the limit is split into tokens, which the nodes spend and transfer",
         };
-        let how = match scene.pattern {
+        let traffic = match scenario.pattern {
             Pattern::Sequential => "one client sends requests sequentially, round-robin across the nodes",
             Pattern::Burst => "one client sends all requests concurrently, across all nodes",
         };
-        let (mode, limit) = (scene.mode, scene.limit);
-        self.line(format_args!("\n{mode}: {what}.\nThe limit is {limit}; {how}."))
+        let (mode, limit) = (scenario.mode, scenario.limit);
+        self.print_line(format_args!("\n{mode}: {behavior}.\nThe limit is {limit}; {traffic}."))
     }
 
     /// A scene is over.
-    pub(super) fn end(&mut self, run: &ModeResult) -> io::Result<()> {
+    pub(super) fn print_result(&mut self, run: &ModeResult) -> io::Result<()> {
         let ModeResult { admitted, sent, .. } = run;
-        self.line(format_args!("{admitted} of {sent} requests were admitted."))?;
+        self.print_line(format_args!("{admitted} of {sent} requests were admitted."))?;
         if (run.mode, run.pattern) == (SyncMode::Bounded, Pattern::Sequential) {
-            self.line(format_args!(
+            self.print_line(format_args!(
                 "Remaining is an upper bound in this mode: a node spends its tokens without notifying its \
                  peers first."
             ))?;
@@ -100,30 +100,30 @@ impl<W: Write> Report<W> {
     }
 
     /// The `number`th answer came.
-    pub(super) fn answer(&mut self, number: u64, answer: &NodeAnswer) -> io::Result<()> {
+    pub(super) fn print_response(&mut self, number: u64, response: &NodeResponse) -> io::Result<()> {
         if number == 1 {
-            let name = &answer.window_name;
-            self.line(format_args!("   #  node  status  X-RateLimit-Remaining-{name}"))?;
+            let name = &response.window_name;
+            self.print_line(format_args!("   #  node  status  X-RateLimit-Remaining-{name}"))?;
         }
-        let (node, status, remaining) = (&answer.node, answer.status.as_u16(), &answer.remaining);
-        self.line(format_args!("{number:>4}  {node:<4}  {status} {remaining:>5}"))
+        let (node, status, remaining) = (&response.node, response.status.as_u16(), &response.remaining);
+        self.print_line(format_args!("{number:>4}  {node:<4}  {status} {remaining:>5}"))
     }
 
     /// The requests of a mode met the end of a window, so that its limit began anew.
-    pub(super) fn straddled(&mut self) -> io::Result<()> {
-        self.line("The window ended during the run; retrying with a new client.")
+    pub(super) fn print_retry(&mut self) -> io::Result<()> {
+        self.print_line("The window ended during the run; retrying with a new client.")
     }
 
     /// All is done.
-    pub(super) fn finish(&mut self, runs: &[ModeResult]) -> io::Result<()> {
-        if self.json {
+    pub(super) fn print_summary(&mut self, runs: &[ModeResult]) -> io::Result<()> {
+        if self.is_json {
             return writeln!(self.out, "{}", serde_json::json!({ "runs": runs }));
         }
-        writeln!(self.out, "\n{}\n{}", table(runs), closing(runs))
+        writeln!(self.out, "\n{}\n{}", table(runs), conclusion(runs))
     }
 
-    fn line(&mut self, text: impl std::fmt::Display) -> io::Result<()> {
-        if self.json {
+    fn print_line(&mut self, text: impl std::fmt::Display) -> io::Result<()> {
+        if self.is_json {
             return Ok(());
         }
         writeln!(self.out, "{text}")
@@ -131,19 +131,19 @@ impl<W: Write> Report<W> {
 }
 
 /// What was seen, in a sentence for those who count alone and one for those who count together.
-fn closing(runs: &[ModeResult]) -> String {
-    let most = |is_meant: fn(SyncMode) -> bool| {
-        let ratios = runs.iter().filter(|run| is_meant(run.mode)).map(|run| run.ratio);
+fn conclusion(runs: &[ModeResult]) -> String {
+    let max_ratio = |includes: fn(SyncMode) -> bool| {
+        let ratios = runs.iter().filter(|run| includes(run.mode)).map(|run| run.ratio);
         ratios.reduce(f64::max)
     };
     let nodes = runs.first().map_or(0, |run| run.nodes);
-    let alone = most(|mode| mode == SyncMode::Local);
-    let alone =
-        alone.map(|ratio| format!("With local counters, {nodes} nodes admitted {ratio:.2} times the limit."));
-    let together = most(|mode| mode != SyncMode::Local);
-    let together = together
+    let local = max_ratio(|mode| mode == SyncMode::Local);
+    let local =
+        local.map(|ratio| format!("With local counters, {nodes} nodes admitted {ratio:.2} times the limit."));
+    let shared = max_ratio(|mode| mode != SyncMode::Local);
+    let shared = shared
         .map(|ratio| format!("With shared counters, they admitted at most {ratio:.2} times the limit."));
-    let lines: Vec<String> = alone.into_iter().chain(together).collect();
+    let lines: Vec<String> = local.into_iter().chain(shared).collect();
     lines.join("\n")
 }
 
@@ -192,11 +192,11 @@ mod tests {
         let mut out = Vec::new();
         let mut report = Report::new(&mut out, json);
         let limit = "5/minute".parse().unwrap();
-        let scene = Scene::new(SyncMode::Local, Pattern::Sequential, 3, limit);
-        report.begin(&scene).unwrap();
-        report.straddled().unwrap();
-        report.end(&run()).unwrap();
-        report.finish(&[run()]).unwrap();
+        let scenario = Scenario::new(SyncMode::Local, Pattern::Sequential, 3, limit);
+        report.print_intro(&scenario).unwrap();
+        report.print_retry().unwrap();
+        report.print_result(&run()).unwrap();
+        report.print_summary(&[run()]).unwrap();
         String::from_utf8(out).unwrap()
     }
 
@@ -217,12 +217,12 @@ mod tests {
             ratio: 1.02,
             ..run()
         };
-        let together = ModeResult {
+        let shared = ModeResult {
             ratio: 1.0,
             ..burst.clone()
         };
         assert_eq!(
-            closing(&[run(), burst, together]),
+            conclusion(&[run(), burst, shared]),
             "With local counters, 3 nodes admitted 3.00 times the limit.\n\
              With shared counters, they admitted at most 1.02 times the limit."
         );

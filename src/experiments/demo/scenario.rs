@@ -36,7 +36,7 @@ pub(super) enum Pattern {
 
 /// One mode with one pattern.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Scene {
+pub(super) struct Scenario {
     /// How the nodes decide.
     pub(super) mode: SyncMode,
     /// How requests come.
@@ -45,10 +45,10 @@ pub(super) struct Scene {
     pub(super) limit: WindowLimit,
     /// How many requests: all that nodes which count alone admit, and once the limit on top, so that every mode is
     /// seen to deny.
-    pub(super) sent: u64,
+    pub(super) requests: u64,
 }
 
-impl Scene {
+impl Scenario {
     /// A scene on `nodes` nodes whose sequential clients are to meet `limit`.
     ///
     /// In bounded mode a node takes its share of a window when that starts, so a long one would keep the audience
@@ -77,7 +77,7 @@ impl Scene {
             mode,
             pattern,
             limit,
-            sent: copies.saturating_mul(limit.limit.hits()),
+            requests: copies.saturating_mul(limit.limit.hits()),
         }
     }
 
@@ -91,14 +91,14 @@ impl Scene {
     }
 
     /// What the requests may take.
-    pub(super) fn time_needed(self) -> Duration {
-        TIME_BASE + TIME_PER_REQUEST * u32::try_from(self.sent).unwrap_or(u32::MAX)
+    pub(super) fn time_budget(self) -> Duration {
+        TIME_BASE + TIME_PER_REQUEST * u32::try_from(self.requests).unwrap_or(u32::MAX)
     }
 
     /// Until a window begins, if too little is left of the one in progress.
-    pub(super) fn time_to_wait(self, now: UnixMillis) -> Duration {
+    pub(super) fn start_delay(self, now: UnixMillis) -> Duration {
         let left = self.limit.period.window_at(now).end.since(now);
-        if left < self.time_needed() {
+        if left < self.time_budget() {
             left
         } else {
             Duration::ZERO
@@ -107,19 +107,19 @@ impl Scene {
 }
 
 /// The configuration file of every node: a route for each scene, with a rule of its own, all to one upstream.
-pub(super) fn config(scenes: &[Scene], upstream: &str, nodes: u16) -> String {
+pub(super) fn config(scenarios: &[Scenario], upstream: &str, nodes: u16) -> String {
     // Nodes of one machine have one clock, so the tolerated difference can be small; a share is taken that much later
     // after a start. No share is taken before all nodes are there.
     let mut yaml = format!(
         "bounded: {{skew: 500ms, min_roster: {nodes}}}\nupstreams: [{{name: echo, targets: [\"http://{upstream}\"]}}]\n"
     );
     yaml.push_str("routes:\n");
-    for name in scenes.iter().map(|scene| scene.name()) {
+    for name in scenarios.iter().map(|scenario| scenario.name()) {
         let _ = writeln!(yaml, "  - {{name: {name}, path_prefix: /{name}, upstream: echo}}");
     }
     yaml.push_str("rules:\n");
-    for scene in scenes {
-        let (name, mode, limit) = (scene.name(), scene.mode, scene.limit);
+    for scenario in scenarios {
+        let (name, mode, limit) = (scenario.name(), scenario.mode, scenario.limit);
         let _ = writeln!(
             yaml,
             "  - {{name: {name}, route: {name}, by: \"header:{CLIENT_HEADER}\", mode: {mode}, windows: [{limit}]}}"
@@ -134,35 +134,35 @@ mod tests {
 
     use super::*;
 
-    fn scene(mode: SyncMode, pattern: Pattern, nodes: u16, limit: &str) -> Scene {
-        Scene::new(mode, pattern, nodes, limit.parse().unwrap())
+    fn scenario(mode: SyncMode, pattern: Pattern, nodes: u16, limit: &str) -> Scenario {
+        Scenario::new(mode, pattern, nodes, limit.parse().unwrap())
     }
 
     #[test]
     fn enough_is_sent_to_see_every_mode_deny() {
         assert_eq!(
-            scene(SyncMode::Local, Pattern::Sequential, 3, "5/minute").sent,
+            scenario(SyncMode::Local, Pattern::Sequential, 3, "5/minute").requests,
             20
         );
         assert_eq!(
-            scene(SyncMode::Local, Pattern::Sequential, 1, "5/minute").sent,
+            scenario(SyncMode::Local, Pattern::Sequential, 1, "5/minute").requests,
             10
         );
-        assert_eq!(scene(SyncMode::Local, Pattern::Burst, 3, "5/minute").sent, 400);
+        assert_eq!(scenario(SyncMode::Local, Pattern::Burst, 3, "5/minute").requests, 400);
     }
 
     #[test]
     fn a_burst_needs_no_more_connections_than_a_process_may_have() {
         for nodes in 1..=50 {
-            let burst = scene(SyncMode::Local, Pattern::Burst, nodes, "5/minute");
-            assert!(burst.sent <= 510, "{nodes} nodes: {}", burst.sent);
+            let burst = scenario(SyncMode::Local, Pattern::Burst, nodes, "5/minute");
+            assert!(burst.requests <= 510, "{nodes} nodes: {}", burst.requests);
             assert!(burst.limit.limit.hits() >= 7, "{nodes} nodes: {}", burst.limit);
         }
     }
 
     #[test]
     fn only_windows_that_are_waited_for_are_short() {
-        let limit = |mode, limit| scene(mode, Pattern::Sequential, 3, limit).limit.to_string();
+        let limit = |mode, limit| scenario(mode, Pattern::Sequential, 3, limit).limit.to_string();
         assert_eq!(limit(SyncMode::Gossip, "5/hour"), "5/hour");
         assert_eq!(limit(SyncMode::Bounded, "5/hour"), "5/10s");
         assert_eq!(limit(SyncMode::Bounded, "5/second"), "5/second");
@@ -170,22 +170,22 @@ mod tests {
 
     #[test]
     fn requests_begin_at_once_unless_the_window_ends_before_they_are_done() {
-        let scene = scene(SyncMode::Local, Pattern::Sequential, 3, "5/minute");
-        assert_eq!(scene.time_to_wait(UnixMillis(30_000)), Duration::ZERO);
+        let scenario = scenario(SyncMode::Local, Pattern::Sequential, 3, "5/minute");
+        assert_eq!(scenario.start_delay(UnixMillis(30_000)), Duration::ZERO);
         assert_eq!(
-            scene.time_to_wait(UnixMillis(59_760)),
+            scenario.start_delay(UnixMillis(59_760)),
             Duration::ZERO,
             "just what is needed is left"
         );
-        assert_eq!(scene.time_to_wait(UnixMillis(59_761)), Duration::from_millis(239));
+        assert_eq!(scenario.start_delay(UnixMillis(59_761)), Duration::from_millis(239));
     }
 
     #[test]
     fn the_configuration_gives_each_scene_a_rule_of_its_own() {
-        let scenes = [Pattern::Sequential, Pattern::Burst]
-            .map(|pattern| MODES.map(|mode| scene(mode, pattern, 3, "5/minute")))
+        let scenarios = [Pattern::Sequential, Pattern::Burst]
+            .map(|pattern| MODES.map(|mode| scenario(mode, pattern, 3, "5/minute")))
             .concat();
-        let yaml = format!("node_id: a\n{}", config(&scenes, "127.0.0.1:9000", 3));
+        let yaml = format!("node_id: a\n{}", config(&scenarios, "127.0.0.1:9000", 3));
         let config = Config::from_yaml("demo.yaml", &yaml).unwrap();
         let modes: Vec<_> = config
             .limits

@@ -8,6 +8,6 @@ mod nodes;
 mod process;
 mod signals;
 
-pub(crate) use self::nodes::{Cluster, Gossip, Node, Setup, Upstream};
+pub(crate) use self::nodes::{Cluster, GossipPorts, Node, ClusterSetup, Upstream};
 pub(crate) use self::process::Processes;
-pub(crate) use self::signals::interruption;
+pub(crate) use self::signals::wait_for_interrupt;

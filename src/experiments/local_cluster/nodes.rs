@@ -17,10 +17,10 @@ use super::process::Processes;
 
 /// Longest wait for the cluster to agree on something: gossip needs a few rounds of 100 ms, shares the start of a
 /// window of ten seconds, or of the one after it on a machine that stalls.
-const AGREE_TIMEOUT: Duration = Duration::from_secs(25);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How often a node is asked meanwhile.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A server that counts what truly arrives.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,41 +53,41 @@ pub(crate) struct Node {
 
 /// How nodes are started.
 #[derive(Debug)]
-pub(crate) struct Setup<'a> {
+pub(crate) struct ClusterSetup<'a> {
     /// The configuration file of every node: all but what tells them apart.
     pub(crate) config: &'a str,
     /// More flags of `weir run`.
     pub(crate) flags: &'a [&'a str],
     /// Where each node gossips.
-    pub(crate) gossip: Gossip,
+    pub(crate) gossip: GossipPorts,
 }
 
 /// A free UDP port for each node, held until the node takes it.
 #[derive(Debug)]
-pub(crate) struct Gossip {
-    held: Vec<UdpSocket>,
+pub(crate) struct GossipPorts {
+    sockets: Vec<UdpSocket>,
     /// Where the others reach each node: its own port, unless told otherwise.
     pub(crate) advertised: Vec<SocketAddr>,
 }
 
-impl Gossip {
+impl GossipPorts {
     /// Takes ports for `nodes` nodes.
-    pub(crate) fn on_free_ports(nodes: u16) -> anyhow::Result<Self> {
+    pub(crate) fn reserve(nodes: u16) -> anyhow::Result<Self> {
         let bind = |_| UdpSocket::bind("127.0.0.1:0");
-        let held: Vec<_> = (0..nodes).map(bind).collect::<Result<_, _>>()?;
-        let advertised = held.iter().map(UdpSocket::local_addr).collect::<Result<_, _>>()?;
-        Ok(Self { held, advertised })
+        let sockets: Vec<_> = (0..nodes).map(bind).collect::<Result<_, _>>()?;
+        let advertised = sockets.iter().map(UdpSocket::local_addr).collect::<Result<_, _>>()?;
+        Ok(Self { sockets, advertised })
     }
 }
 
 impl Upstream {
     /// Starts one.
     pub(crate) async fn start(processes: &mut Processes) -> anyhow::Result<Self> {
-        Self::start_as(processes, "the upstream", Duration::ZERO).await
+        Self::start_named(processes, "the upstream", Duration::ZERO).await
     }
 
-    /// Starts one that responds after `delay`, as the process `name`.
-    pub(crate) async fn start_as(
+    /// Starts one that responds after `delay`, as the process `node_id`.
+    pub(crate) async fn start_named(
         processes: &mut Processes,
         name: &str,
         delay: Duration,
@@ -102,17 +102,17 @@ impl Upstream {
 
     /// How many requests it has received.
     pub(crate) async fn requests(&self) -> anyhow::Result<u64> {
-        self.read("/_echo/count", "requests").await
+        self.fetch_count("/_echo/count", "requests").await
     }
 
     /// Returns the most requests of one client that it had in flight at once.
     pub(crate) async fn peak(&self) -> anyhow::Result<u64> {
-        self.read("/_echo/peak", "peak").await
+        self.fetch_count("/_echo/peak", "peak").await
     }
 
-    async fn read(&self, path: &str, field: &str) -> anyhow::Result<u64> {
-        let answer = Client::new(&self.address)?.get(path).await?;
-        let count: Value = answer.json()?;
+    async fn fetch_count(&self, path: &str, field: &str) -> anyhow::Result<u64> {
+        let response = Client::new(&self.address)?.get(path).await?;
+        let count: Value = response.json()?;
         count[field]
             .as_u64()
             .with_context(|| format!("invalid request count from the upstream: {count}"))
@@ -121,8 +121,8 @@ impl Upstream {
 
 impl Cluster {
     /// Starts the nodes, and returns when every one sees all others and is ready.
-    pub(crate) async fn start(processes: &mut Processes, setup: Setup<'_>) -> anyhow::Result<Self> {
-        let Gossip { held, advertised } = setup.gossip;
+    pub(crate) async fn start(processes: &mut Processes, setup: ClusterSetup<'_>) -> anyhow::Result<Self> {
+        let GossipPorts { sockets, advertised } = setup.gossip;
         let mut file =
             NamedTempFile::with_suffix(".yaml").context("failed to write the node configuration")?;
         file.write_all(setup.config.as_bytes())?;
@@ -130,50 +130,50 @@ impl Cluster {
             nodes: Vec::new(),
             _config: file,
         };
-        for ((index, port), advertise) in (0..).zip(held).zip(&advertised) {
+        for ((index, port), advertise) in (0..).zip(sockets).zip(&advertised) {
             let gossip = [port.local_addr()?, *advertise];
-            let mut args = node_args(&name(index), gossip, &advertised, cluster._config.path());
+            let mut args = node_args(&node_id(index), gossip, &advertised, cluster._config.path());
             args.extend(setup.flags.iter().map(|flag| (*flag).to_owned()));
             // Held until now, so that no other node got it.
             drop(port);
-            let what = process_name(&name(index));
-            let line = processes.start(&what, &args, "weir: node ").await?;
+            let process = process_name(&node_id(index));
+            let line = processes.start(&process, &args, "weir: node ").await?;
             let node = Node::parse(&line)
-                .with_context(|| format!("unexpected startup line from {what}: `{line}`"))?;
+                .with_context(|| format!("unexpected startup line from {process}: `{line}`"))?;
             cluster.nodes.push(node);
         }
         let count = cluster.nodes.len();
         cluster
-            .agree(processes, "discover all peers and become ready", async |node| {
-                node.is_ready_among(count).await
+            .wait_for_all(processes, "discover all peers and become ready", async |node| {
+                node.is_ready_with_peers(count).await
             })
             .await?;
         Ok(cluster)
     }
 
     /// Waits until every node has its share of the windows in progress.
-    pub(crate) async fn shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
-        self.agree(processes, "get a share", Node::has_shares).await
+    pub(crate) async fn wait_for_shares(&self, processes: &mut Processes) -> anyhow::Result<()> {
+        self.wait_for_all(processes, "get a share", Node::has_shares).await
     }
 
     /// Waits until `holds` for every node.
-    async fn agree(
+    async fn wait_for_all(
         &self,
         processes: &mut Processes,
-        what: &str,
-        holds: impl AsyncFn(&Node) -> anyhow::Result<bool>,
+        goal: &str,
+        condition: impl AsyncFn(&Node) -> anyhow::Result<bool>,
     ) -> anyhow::Result<()> {
-        let deadline = Instant::now() + AGREE_TIMEOUT;
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         for node in &self.nodes {
-            while !holds(node).await? {
-                processes.check()?;
+            while !condition(node).await? {
+                processes.check_running()?;
                 if Instant::now() >= deadline {
                     bail!(
-                        "timed out after {AGREE_TIMEOUT:?} waiting for node {} to {what}",
+                        "timed out after {WAIT_TIMEOUT:?} waiting for node {} to {goal}",
                         node.id
                     );
                 }
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
@@ -197,11 +197,11 @@ impl Node {
     }
 
     /// What its process is called.
-    pub(crate) fn process(&self) -> String {
+    pub(crate) fn process_name(&self) -> String {
         process_name(&self.id)
     }
 
-    async fn is_ready_among(&self, nodes: usize) -> anyhow::Result<bool> {
+    async fn is_ready_with_peers(&self, nodes: usize) -> anyhow::Result<bool> {
         let mut client = Client::new(&self.admin)?;
         if client.get("/readyz").await?.status != StatusCode::OK {
             return Ok(false);
@@ -249,7 +249,7 @@ fn process_name(id: &str) -> String {
 }
 
 /// `a`, `b`, … `z`, `a1`, `b1`, …
-fn name(index: u16) -> String {
+fn node_id(index: u16) -> String {
     let letter = char::from(b'a' + u8::try_from(index % 26).expect("below 26"));
     match index / 26 {
         0 => letter.to_string(),
@@ -289,10 +289,10 @@ mod tests {
 
     #[test]
     fn every_node_has_a_name_of_its_own() {
-        let names: std::collections::HashSet<String> = (0..50).map(name).collect();
+        let names: std::collections::HashSet<String> = (0..50).map(node_id).collect();
         assert_eq!(names.len(), 50);
         assert_eq!(
-            (name(0), name(25), name(26)),
+            (node_id(0), node_id(25), node_id(26)),
             ("a".to_owned(), "z".to_owned(), "a1".to_owned())
         );
     }

@@ -28,10 +28,10 @@ pub(crate) struct Processes {
 struct Process {
     name: String,
     child: Child,
-    log: Log,
+    log: OutputTail,
 }
 
-type Log = Arc<Mutex<VecDeque<String>>>;
+type OutputTail = Arc<Mutex<VecDeque<String>>>;
 
 impl Processes {
     /// Starts this very executable with `args`, and waits for the line of its output that begins with
@@ -40,12 +40,12 @@ impl Processes {
         &mut self,
         name: &str,
         args: &[impl AsRef<OsStr>],
-        announcement: &'static str,
+        ready_prefix: &'static str,
     ) -> anyhow::Result<String> {
         let (log, mut lines) = self.spawn(name, args)?;
         let announced = async {
             while let Some(line) = lines.recv().await {
-                if let Some(rest) = line.strip_prefix(announcement) {
+                if let Some(rest) = line.strip_prefix(ready_prefix) {
                     return Some(rest.to_owned());
                 }
             }
@@ -53,10 +53,10 @@ impl Processes {
         };
         match tokio::time::timeout(START_TIMEOUT, announced).await {
             Ok(Some(rest)) => Ok(rest),
-            Ok(None) => bail!("{name} exited before it started listening:\n{}", text(&log)),
+            Ok(None) => bail!("{name} exited before it started listening:\n{}", format_log(&log)),
             Err(_) => bail!(
                 "{name} did not start listening within {START_TIMEOUT:?}:\n{}",
-                text(&log)
+                format_log(&log)
             ),
         }
     }
@@ -65,7 +65,7 @@ impl Processes {
         &mut self,
         name: &str,
         args: &[impl AsRef<OsStr>],
-    ) -> anyhow::Result<(Log, mpsc::Receiver<String>)> {
+    ) -> anyhow::Result<(OutputTail, mpsc::Receiver<String>)> {
         let executable = std::env::current_exe().context("failed to locate the weir executable")?;
         let mut command = Command::new(executable);
         command
@@ -82,17 +82,17 @@ impl Processes {
             }
         }
         #[cfg(target_os = "linux")]
-        end_with_this_thread(&mut command);
+        kill_on_parent_exit(&mut command);
         let mut child = command
             .spawn()
             .with_context(|| format!("failed to start {name}"))?;
-        let log = Log::default();
+        let log = OutputTail::default();
         let (sender, lines) = mpsc::channel(LOG_LINES_MAX);
         if let Some(stdout) = child.stdout.take() {
-            tokio::spawn(keep(stdout, Arc::clone(&log), Some(sender)));
+            tokio::spawn(capture_output(stdout, Arc::clone(&log), Some(sender)));
         }
         if let Some(stderr) = child.stderr.take() {
-            tokio::spawn(keep(stderr, Arc::clone(&log), None));
+            tokio::spawn(capture_output(stderr, Arc::clone(&log), None));
         }
         self.children.push(Process {
             name: name.to_owned(),
@@ -103,10 +103,10 @@ impl Processes {
     }
 
     /// Fails if a child has ended: nobody told it to.
-    pub(crate) fn check(&mut self) -> anyhow::Result<()> {
+    pub(crate) fn check_running(&mut self) -> anyhow::Result<()> {
         for process in &mut self.children {
             if let Some(status) = process.child.try_wait()? {
-                bail!("{} exited ({status}):\n{}", process.name, text(&process.log));
+                bail!("{} exited ({status}):\n{}", process.name, format_log(&process.log));
             }
         }
         Ok(())
@@ -117,18 +117,18 @@ impl Processes {
     /// # Errors
     /// There is none, or it had ended before.
     pub(crate) async fn crash(&mut self, name: &str) -> anyhow::Result<()> {
-        let place = self.children.iter().position(|process| process.name == name);
-        let place = place.with_context(|| format!("{name} is not running"))?;
-        let Process { mut child, log, .. } = self.children.swap_remove(place);
+        let index = self.children.iter().position(|process| process.name == name);
+        let index = index.with_context(|| format!("{name} is not running"))?;
+        let Process { mut child, log, .. } = self.children.swap_remove(index);
         if let Some(status) = child.try_wait()? {
-            bail!("{name} had already exited ({status}):\n{}", text(&log));
+            bail!("{name} had already exited ({status}):\n{}", format_log(&log));
         }
         let killed = child.kill().await;
         killed.with_context(|| format!("failed to kill {name}"))
     }
 
     /// Kills every child and waits until it is gone.
-    pub(crate) async fn kill(&mut self) {
+    pub(crate) async fn kill_all(&mut self) {
         // Both fail only for a child that has ended by itself.
         for process in &mut self.children {
             let _ = process.child.start_kill();
@@ -143,15 +143,15 @@ impl Processes {
 /// everything. So no child outlives a command that was killed.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "std has no way to ask the kernel for it")]
-fn end_with_this_thread(command: &mut Command) {
+fn kill_on_parent_exit(command: &mut Command) {
     let (parent, signal) = (
         std::process::id(),
         libc::c_ulong::from(libc::SIGKILL.unsigned_abs()),
     );
-    let ask = move || {
+    let set_signal = move || {
         // SAFETY: it takes a number, and touches no memory.
-        let asked = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) };
-        if asked != 0 {
+        let status = unsafe { libc::prctl(libc::PR_SET_PDEATHSIG, signal) };
+        if status != 0 {
             return Err(std::io::Error::last_os_error());
         }
         // It may have ended before the kernel was asked.
@@ -161,12 +161,12 @@ fn end_with_this_thread(command: &mut Command) {
         Ok(())
     };
     // SAFETY: between fork and exec it makes two system calls, and neither allocates nor locks.
-    unsafe { command.pre_exec(ask) };
+    unsafe { command.pre_exec(set_signal) };
 }
 
 /// Reads `stream` to its end, so that the child never blocks on it: keeps the last lines, and passes
 /// each on to `listener` as long as one listens.
-async fn keep(stream: impl AsyncRead + Unpin, log: Log, mut listener: Option<mpsc::Sender<String>>) {
+async fn capture_output(stream: impl AsyncRead + Unpin, log: OutputTail, mut listener: Option<mpsc::Sender<String>>) {
     let mut lines = BufReader::new(stream).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         if let Some(sender) = &listener
@@ -182,7 +182,7 @@ async fn keep(stream: impl AsyncRead + Unpin, log: Log, mut listener: Option<mps
     }
 }
 
-fn text(log: &Log) -> String {
+fn format_log(log: &OutputTail) -> String {
     let log = log.lock().expect("no holder of this lock panics");
     log.iter().map(|line| format!("  {line}\n")).collect()
 }

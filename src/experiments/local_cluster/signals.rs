@@ -3,13 +3,13 @@
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Waits for a request to stop: a signal, or that the terminal is gone.
-pub(crate) async fn interruption() -> anyhow::Error {
+pub(crate) async fn wait_for_interrupt() -> anyhow::Error {
     let wait = async {
         // Looked at before it is listened to, which takes the place of what was.
-        let is_to_outlive_terminal = ignores_hangup();
+        let is_nohup = ignores_hangup();
         let mut terminate = signal(SignalKind::terminate())?;
         let mut quit = signal(SignalKind::quit())?;
-        let mut hangup = if is_to_outlive_terminal {
+        let mut hangup = if is_nohup {
             None
         } else {
             Some(signal(SignalKind::hangup())?)

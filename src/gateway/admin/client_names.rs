@@ -3,18 +3,18 @@
 use std::collections::{HashMap, HashSet};
 use std::net::IpAddr;
 
-use weir_admin::Selection;
+use weir_admin::TierSelection;
 use weir_auth::Consumer;
 use weir_config::request::path::RequestPath;
-use weir_config::{Config, Facts, Selector};
-use weir_core::clients::{counts_service, family_name};
-use weir_core::{CountBy, FormText, Identity, IdentityHasher, KeyHash, KeyPart, Missing, Rule, Who};
+use weir_config::{Config, KnownClient, RuleSelector};
+use weir_core::clients::{has_service_key, family_name};
+use weir_core::{CountBy, FormEncoded, Identity, IdentityHasher, KeyHash, KeyPart, MissingPolicy, Rule, Selector};
 
 /// The separator between the parts of a combined key in its name.
 const SEPARATOR: &str = " + ";
 
 /// Calls `visit` with each identity that `name` can stand for under `rule`, the most likely first.
-pub(crate) fn identities(config: &Config, rule: &Rule, name: &str, mut visit: impl FnMut(&Identity<'_>)) {
+pub(crate) fn for_each_identity(config: &Config, rule: &Rule, name: &str, mut visit: impl FnMut(&Identity<'_>)) {
     if rule.count_by == CountBy::Descriptor {
         let entry = |text: &str| {
             text.split_once('=')
@@ -30,11 +30,11 @@ pub(crate) fn identities(config: &Config, rule: &Rule, name: &str, mut visit: im
     let texts: Vec<_> = texts.map(|(part, text)| normalized(config, part, text)).collect();
     let mut combinations = vec![Vec::new()];
     for (part, text) in parts.iter().zip(&texts) {
-        let choices = text
+        let candidates = text
             .as_ref()
-            .map_or_else(Vec::new, |text| choices(config, rule, part, text));
+            .map_or_else(Vec::new, |text| candidates(config, rule, part, text));
         let longer = |start: &Vec<_>| {
-            choices
+            candidates
                 .iter()
                 .map(|it| [&start[..], &[*it]].concat())
                 .collect::<Vec<_>>()
@@ -65,19 +65,19 @@ fn normalized(config: &Config, part: &KeyPart, text: &str) -> Option<String> {
     })
 }
 
-fn choices<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -> Vec<Identity<'a>> {
+fn candidates<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -> Vec<Identity<'a>> {
     let without = |prefix: &str| text.strip_prefix(prefix).unwrap_or(text);
     let is_query = matches!(part, KeyPart::Basic(CountBy::Query(_)));
-    let address = address_in(if is_query { without("q=") } else { text });
+    let address = parse_address(if is_query { without("q=") } else { text });
     let by_address = address.map(|it| rule.prefixes(config.limits.ip_prefixes).identity(it));
     let KeyPart::Basic(part) = part else {
         return with_fallback(rule, vec![Identity::Header(text.as_bytes())], by_address, true);
     };
-    let own = match part {
+    let primary = match part {
         CountBy::Ip => return by_address.into_iter().collect(),
         CountBy::Header(_) => vec![Identity::Header(text.as_bytes())],
         CountBy::Cookie(_) => vec![Identity::Cookie(text.as_bytes())],
-        CountBy::Query(_) => FormText::parameter(text, "q")
+        CountBy::Query(_) => FormEncoded::parameter(text, "q")
             .map(Identity::Query)
             .into_iter()
             .collect(),
@@ -88,7 +88,7 @@ fn choices<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -
         CountBy::Consumer => vec![Identity::Consumer(without("consumer "))],
         CountBy::Claim(_) => vec![Identity::Claim(text)],
         CountBy::Credential => {
-            let all = consumer_in(config, text).into_iter().flat_map(credentials);
+            let all = find_consumer(config, text).into_iter().flat_map(credentials);
             all.filter(|it| !text.contains(", credential ") || it.to_string() == text)
                 .collect()
         }
@@ -98,7 +98,7 @@ fn choices<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -
     let by_address = by_address.filter(|_| part.may_be_missing());
     with_fallback(
         rule,
-        own,
+        primary,
         by_address,
         matches!(part, CountBy::Consumer | CountBy::Claim(_)),
     )
@@ -107,22 +107,22 @@ fn choices<'a>(config: &'a Config, rule: &Rule, part: &KeyPart, text: &'a str) -
 /// Adds the address by which a request counts if it lacks the key.
 fn with_fallback<'a>(
     rule: &Rule,
-    mut own: Vec<Identity<'a>>,
+    mut primary: Vec<Identity<'a>>,
     address: Option<Identity<'a>>,
     is_likely: bool,
 ) -> Vec<Identity<'a>> {
-    if let Some(address) = address.filter(|_| rule.missing != Missing::Deny) {
-        own.insert(if is_likely { 0 } else { own.len() }, address);
+    if let Some(address) = address.filter(|_| rule.missing != MissingPolicy::Deny) {
+        primary.insert(if is_likely { 0 } else { primary.len() }, address);
     }
-    own
+    primary
 }
 
 /// Reads an address, or the network that `weir limits top` shows for it.
-fn address_in(text: &str) -> Option<IpAddr> {
+fn parse_address(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }
 
-fn consumer_in<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
+fn find_consumer<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
     let name = text
         .strip_prefix("consumer ")
         .unwrap_or(text)
@@ -133,8 +133,8 @@ fn consumer_in<'c>(config: &'c Config, text: &str) -> Option<&'c Consumer> {
 
 /// Returns the group that the consumer `name` counts as, if `rule` counts only by group.
 pub(crate) fn group_of<'c>(config: &'c Config, rule: &Rule, name: &str) -> Option<&'c str> {
-    let consumer = consumer_in(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::Group])?;
-    let is_listed = |group: &&String| rule.only.contains(&Who::Group((*group).clone()));
+    let consumer = find_consumer(config, name).filter(|_| rule.count_by.key_parts() == [KeyPart::Group])?;
+    let is_listed = |group: &&String| rule.only.contains(&Selector::Group((*group).clone()));
     let groups = &consumer.groups;
     groups
         .iter()
@@ -151,7 +151,7 @@ fn credentials(consumer: &Consumer) -> impl Iterator<Item = Identity<'_>> {
 }
 
 /// Returns the names of those `keys` that stand for a consumer, credential, group, route or upstream of `config`.
-pub(crate) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
+pub(crate) fn configured_names(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
     let counted: HashSet<_> = config
         .limits
         .rules
@@ -193,31 +193,31 @@ pub(crate) fn configured(config: &Config, keys: &HashSet<KeyHash>) -> HashMap<Ke
 }
 
 /// Returns how the selectors of `rule` and of its tiers treat the client `name`.
-pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> Selection {
+pub(crate) fn select(config: &Config, rule: &Rule, name: &str) -> TierSelection {
     let parts = rule.count_by.key_parts();
     let has = |part: CountBy| parts.contains(&KeyPart::Basic(part));
-    let is_shared = counts_service(rule);
+    let is_shared = has_service_key(rule);
     let by_consumer = has(CountBy::Consumer) || has(CountBy::Credential) || is_shared;
     let mut texts = name.split(SEPARATOR);
-    let client = Facts {
+    let client = KnownClient {
         address: texts
             .clone()
             .find_map(|text| text.parse().ok())
             .filter(|_| has(CountBy::Ip) || is_shared),
         consumer: by_consumer
-            .then(|| texts.find_map(|text| consumer_in(config, text)))
+            .then(|| texts.find_map(|text| find_consumer(config, text)))
             .flatten(),
     };
     // The rate limit service counts any name.
-    let is_checked = config.ratelimit.listen.is_none() && address_in(name).is_none();
+    let is_checked = config.ratelimit.listen.is_none() && parse_address(name).is_none();
     let selected = config.select(family_name(rule), |selector| client.matches(selector));
     let tiers = selected.tiers.iter().map(|tier| tier.name.clone());
     // A hidden rule of the rate limit service has no definition.
     let hidden = config.rule(&rule.name).is_none().then(|| rule.name.clone());
-    Selection {
+    TierSelection {
         tiers: tiers.chain(hidden).collect(),
         is_by_model: (selected.tiers.iter().flat_map(|tier| &tier.only))
-            .any(|it| matches!(it, Selector::Model(_))),
+            .any(|it| matches!(it, RuleSelector::Model(_))),
         rejected_by: selected.rejected_by.map(str::to_owned),
         is_configured: match parts.as_slice() {
             [KeyPart::Basic(CountBy::Consumer)] => Some(client.consumer.is_some()),

@@ -5,27 +5,27 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use weir_admin::views::{NodeTraffic, ResetRequest, ResetView, ResetWindowView, UnbanView, rfc3339};
-use weir_admin::{ClientAdmin, Completeness, Node as _, Refused, Selection};
-use weir_cluster::Reply;
-use weir_core::clients::{Answer, ClientId, OverrideKind, Question, family_id, family_name, tier_id};
+use weir_admin::{ClientAdmin, Completeness, Node as _, AdminError, TierSelection};
+use weir_cluster::SurveyReply;
+use weir_core::clients::{PeerReply, ClientId, OverrideKind, SurveyQuery, family_id, family_name, tier_id};
 use weir_core::decide::{Charge, ResetError, WindowState};
 use weir_core::replica::ReplicaId;
 use weir_core::{CountBy, IdentityHasher, KeyHash, LimitKind, Period, Rule, Window};
-use weir_ratelimit_service::{Clients, NoClient};
+use weir_ratelimit_service::{ClientLookup, ClientLookupError};
 
 use super::client_names;
-use super::node::Observed;
-use super::snapshots::unsaved;
+use super::node::NodeParts;
+use super::snapshots::save_error;
 
 /// The longest wait until the gossip thread has sent a reset. It normally takes a millisecond.
 const SEND_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[async_trait]
-impl ClientAdmin for Observed {
-    fn keys_under(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
+impl ClientAdmin for NodeParts {
+    fn candidate_keys(&self, rule: &Rule, name: &str) -> Vec<KeyHash> {
         let (config, mut keys) = (self.config.load(), Vec::new());
         let hasher = IdentityHasher::new(config.identity_key());
-        client_names::identities(&config, rule, name, |identity| {
+        client_names::for_each_identity(&config, rule, name, |identity| {
             keys.push(hasher.hash(identity));
             self.limiter.names().record(hasher.hash(identity), identity);
         });
@@ -35,25 +35,25 @@ impl ClientAdmin for Observed {
     fn group_key(&self, rule: &Rule, name: &str) -> Option<KeyHash> {
         let config = self.config.load();
         let group = client_names::group_of(&config, rule, name)?;
-        self.keys_under(rule, group).first().copied()
+        self.candidate_keys(rule, group).first().copied()
     }
 
-    fn key_of(&self, rule: &Rule, who: &ResetRequest) -> Result<KeyHash, Refused> {
-        match (&who.key, &who.client) {
-            (Some(_), Some(_)) => Err(Refused::Invalid(
+    fn resolve_key(&self, rule: &Rule, request: &ResetRequest) -> Result<KeyHash, AdminError> {
+        match (&request.key, &request.client) {
+            (Some(_), Some(_)) => Err(AdminError::Invalid(
                 "specify either `client` or `key`, not both".to_owned(),
             )),
             (Some(key), None) => parse_key(key),
-            (None, Some(name)) => self.key_named(rule, name),
-            (None, None) => self.key_by_service(rule, None),
+            (None, Some(name)) => self.key_for_name(rule, name),
+            (None, None) => self.key_from_service(rule, None),
         }
     }
 
     fn configured_names(&self, keys: &HashSet<KeyHash>) -> HashMap<KeyHash, String> {
-        client_names::configured(&self.config.load_full(), keys)
+        client_names::configured_names(&self.config.load_full(), keys)
     }
 
-    fn select(&self, rule: &Rule, name: &str) -> Selection {
+    fn select(&self, rule: &Rule, name: &str) -> TierSelection {
         client_names::select(&self.config.load(), rule, name)
     }
 
@@ -74,7 +74,7 @@ impl ClientAdmin for Observed {
         rules.map(|rule| rule.name.clone()).collect()
     }
 
-    fn gaps(&self) -> Vec<String> {
+    fn name_warnings(&self) -> Vec<String> {
         let status = self.cluster.status();
         let hides_names = status.sealing_key.is_none() && status.peers.iter().any(|peer| peer.live);
         let note = "gossip is not encrypted, so the names and tiers of other nodes' clients may be missing: set a gossip key";
@@ -85,12 +85,12 @@ impl ClientAdmin for Observed {
         self.find_gaps(rule, windows).await
     }
 
-    async fn save_changes(&self) -> Result<(), Refused> {
-        self.cluster.save_client_changes().await.map_err(unsaved)
+    async fn save_changes(&self) -> Result<(), AdminError> {
+        self.cluster.save_client_changes().await.map_err(save_error)
     }
 
     async fn traffic(&self) -> NodeTraffic {
-        let Answer { admitted, denied, .. } = self.monitor.answer(Question::default()).await;
+        let PeerReply { admitted, denied, .. } = self.monitor.answer_survey(SurveyQuery::default()).await;
         NodeTraffic {
             node_id: self.replica.node.to_string(),
             generation: self.replica.generation.0,
@@ -99,28 +99,28 @@ impl ClientAdmin for Observed {
         }
     }
 
-    async fn ask_peers(&self, question: Question) -> Vec<(ReplicaId, Option<Answer>)> {
+    async fn query_peers(&self, question: SurveyQuery) -> Vec<(ReplicaId, Option<PeerReply>)> {
         // A node that has left has no peers.
         let replies = self.cluster.survey(question).await.unwrap_or_default();
         let answer = |(replica, reply)| match reply {
-            Reply::Answered(answer) => (replica, Some(answer)),
-            Reply::Silent | Reply::Unsupported => (replica, None),
+            SurveyReply::Answered(answer) => (replica, Some(answer)),
+            SurveyReply::TimedOut | SurveyReply::Unsupported => (replica, None),
         };
         replies.into_iter().map(answer).collect()
     }
 }
 
-impl Observed {
+impl NodeParts {
     /// Returns the places of `rule` and, unless it is a tier, of its tiers.
     fn with_tiers(&self, rule: &Rule) -> Vec<(usize, Rule)> {
         let rules = self.limiter.rules();
         let members = rules
             .iter()
             .filter(|(_, it)| it.name == rule.name || family_name(it) == rule.name);
-        members.map(|(place, it)| (place, it.clone())).collect()
+        members.map(|(index, it)| (index, it.clone())).collect()
     }
 
-    fn key_named(&self, rule: &Rule, name: &str) -> Result<KeyHash, Refused> {
+    fn key_for_name(&self, rule: &Rule, name: &str) -> Result<KeyHash, AdminError> {
         let (clients, now, members) = (self.limiter.clients(), self.now(), self.with_tiers(rule));
         let is_known = |key: &KeyHash| {
             let client = ClientId::new(family_id(rule), *key);
@@ -129,9 +129,9 @@ impl Observed {
                 .any(|kind| clients.get(*kind, client, now).is_some())
                 || members
                     .iter()
-                    .any(|(place, _)| clients.is_counted(*place, *key, now))
+                    .any(|(index, _)| clients.has_usage(*index, *key, now))
         };
-        let derived = self.keys_under(rule, name);
+        let derived = self.candidate_keys(rule, name);
         let mut known: Vec<_> = derived.iter().copied().filter(is_known).collect();
         if known.is_empty() {
             // `weir limits top` shows long names truncated.
@@ -147,72 +147,72 @@ impl Observed {
         match (known.as_slice(), derived.first()) {
             ([key], _) => Ok(*key),
             ([], Some(key)) if !is_ambiguous => Ok(*key),
-            ([], None) if rule.count_by.key_parts().len() > 1 => Err(Refused::Invalid(format!(
+            ([], None) if rule.count_by.key_parts().len() > 1 => Err(AdminError::Invalid(format!(
                 "rule `{}` counts by `{}`: give all parts, joined by ` + `, as `weir limits show` prints them",
                 rule.name, rule.count_by
             ))),
-            ([], None) => self.key_by_service(rule, Some(name)),
+            ([], None) => self.key_from_service(rule, Some(name)),
             _ => {
                 let (name, count) = (name.to_owned(), known.len().max(derived.len()));
-                Err(Refused::Conflict(NoClient::Ambiguous { name, count }.to_string()))
+                Err(AdminError::Conflict(ClientLookupError::Ambiguous { name, count }.to_string()))
             }
         }
     }
 
     /// Resolves a name as the rate limit service does, which explains why one is invalid.
-    fn key_by_service(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, Refused> {
-        let clients = Clients {
+    fn key_from_service(&self, rule: &Rule, name: Option<&str>) -> Result<KeyHash, AdminError> {
+        let clients = ClientLookup {
             limiter: &self.limiter,
             config: &self.config.load(),
             now: self.now(),
         };
-        clients.key_of(rule, name).map_err(|error| match error {
-            NoClient::Ambiguous { .. } => Refused::Conflict(error.to_string()),
-            NoClient::NotNamed { .. } if rule.count_by == CountBy::Ip && name.is_some() => {
-                Refused::Invalid(format!("invalid IP address; {error}"))
+        clients.resolve_key(rule, name).map_err(|error| match error {
+            ClientLookupError::Ambiguous { .. } => AdminError::Conflict(error.to_string()),
+            ClientLookupError::NotNamed { .. } if rule.count_by == CountBy::Ip && name.is_some() => {
+                AdminError::Invalid(format!("invalid IP address; {error}"))
             }
-            NoClient::NoPath(..) | NoClient::NotNamed { .. } => Refused::Invalid(error.to_string()),
+            ClientLookupError::NoPath(..) | ClientLookupError::NotNamed { .. } => AdminError::Invalid(error.to_string()),
         })
     }
 
     /// Handles `POST /v1/limits/RULE/reset`.
-    pub(crate) async fn reset_client(&self, name: &str, who: ResetRequest) -> Result<ResetView, Refused> {
-        let (own_place, rule) = self.find_rule(name)?;
-        let (key, now, clients) = (self.key_of(&rule, &who)?, self.now(), self.limiter.clients());
+    pub(crate) async fn reset_client(&self, name: &str, request: ResetRequest) -> Result<ResetView, AdminError> {
+        let (rule_index, rule) = self.find_rule(name)?;
+        let (key, now, clients) = (self.resolve_key(&rule, &request)?, self.now(), self.limiter.clients());
         let members = self.with_tiers(&rule);
         let counted: Vec<_> = members
             .iter()
             .map(|it| it.0)
-            .filter(|it| clients.is_counted(*it, key, now))
+            .filter(|it| clients.has_usage(*it, key, now))
             .collect();
         let mut windows = Vec::new();
         // Without known usage, a peer may still hold back a small count.
-        for place in if counted.is_empty() {
-            vec![own_place]
+        for index in if counted.is_empty() {
+            vec![rule_index]
         } else {
             counted.clone()
         } {
             // An earlier tier may have shared these counters.
-            if windows.is_empty() || clients.is_counted(place, key, now) {
-                let reset = self.limiter.reset(place, key, now).map_err(|error| match error {
-                    ResetError::NoRule => Refused::NotFound(error.to_string()),
+            if windows.is_empty() || clients.has_usage(index, key, now) {
+                let reset = self.limiter.reset(index, key, now).map_err(|error| match error {
+                    ResetError::NoRule => AdminError::NotFound(error.to_string()),
                     ResetError::Bounded(_) | ResetError::TooMany(_) => {
-                        Refused::Conflict(format!("rule `{name}`: {error}"))
+                        AdminError::Conflict(format!("rule `{name}`: {error}"))
                     }
                 })?;
                 windows.extend(reset);
             }
         }
-        let tier = clients.tier_at(own_place, key, now);
-        if let Some((place, _)) = members.iter().find(|(_, it)| Some(tier_id(it)) == tier) {
+        let tier = clients.tier_at(rule_index, key, now);
+        if let Some((index, _)) = members.iter().find(|(_, it)| Some(tier_id(it)) == tier) {
             let charge = Charge {
-                rule: *place,
+                rule: *index,
                 key,
                 hits: rule.hits,
             };
             windows = self.limiter.peek(&[charge], now).windows.into_vec();
         }
-        self.send_now().await;
+        self.flush_to_peers().await;
         weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "client counters reset");
         let view = |window: &WindowState| ResetWindowView {
             period: window.label(),
@@ -229,7 +229,7 @@ impl Observed {
     }
 
     /// Lifts the automatic bans for `POST /v1/limits/RULE/unban`.
-    pub(crate) async fn unban_client(&self, name: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
+    pub(crate) async fn unban_client(&self, name: &str, request: ResetRequest) -> Result<UnbanView, AdminError> {
         let (_, rule) = self.find_rule(name)?;
         let members = self.with_tiers(&rule);
         let mut limits = members.iter().flat_map(|(_, it)| &it.windows);
@@ -237,18 +237,18 @@ impl Observed {
             let problem = format!(
                 "rule `{name}` has no `ban` for this client; `weir limits bans` shows the rule of each ban"
             );
-            return Err(Refused::Conflict(problem));
+            return Err(AdminError::Conflict(problem));
         }
-        let (key, now) = (self.key_of(&rule, &who)?, self.now());
-        let places = || members.iter().map(|(place, _)| *place);
-        let was_banned = places().filter(|it| self.limiter.lift_ban(*it, key, now)).count() > 0;
-        if places().any(|place| self.limiter.banned_until(place, key, now).is_some()) {
+        let (key, now) = (self.resolve_key(&rule, &request)?, self.now());
+        let indices = || members.iter().map(|(index, _)| *index);
+        let was_banned = indices().filter(|it| self.limiter.lift_ban(*it, key, now)).count() > 0;
+        if indices().any(|index| self.limiter.banned_until(index, key, now).is_some()) {
             let problem =
                 "the ban was not lifted because the counter table is full; increase `limits.max_keys`";
-            return Err(Refused::Conflict(problem.to_owned()));
+            return Err(AdminError::Conflict(problem.to_owned()));
         }
         if was_banned {
-            self.send_now().await;
+            self.flush_to_peers().await;
             weir_telemetry::log::info!(rule = name, client = self.loggable_name(&rule, key), %key, "ban lifted");
         }
         let mut view = UnbanView::default();
@@ -257,8 +257,8 @@ impl Observed {
     }
 
     /// Peers get a change in any case. Waiting for it to be sent lets the caller use any node right away.
-    async fn send_now(&self) {
-        self.keeper.iter().for_each(|keeper| keeper.write_soon());
+    async fn flush_to_peers(&self) {
+        self.snapshot_writer.iter().for_each(|keeper| keeper.write_soon());
         let _ = tokio::time::timeout(SEND_TIMEOUT, self.cluster.flusher().request()).await;
     }
 
@@ -268,11 +268,11 @@ impl Observed {
     }
 }
 
-fn parse_key(text: &str) -> Result<KeyHash, Refused> {
+fn parse_key(text: &str) -> Result<KeyHash, AdminError> {
     let is_key = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let number = u128::from_str_radix(text, 16).ok().filter(|_| is_key);
     number.map(KeyHash).ok_or_else(|| {
         let problem = "`key` must be 32 hexadecimal digits: copy it from `weir limits top --json`";
-        Refused::Invalid(problem.to_owned())
+        AdminError::Invalid(problem.to_owned())
     })
 }

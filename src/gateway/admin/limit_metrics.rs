@@ -1,19 +1,19 @@
 //! Metrics that warn of an overridden sync mode, of clients near their limit, and of unenforced concurrency limits.
 
-use weir_admin::audit::Fullest;
+use weir_admin::audit::PeakUsage;
 use weir_telemetry::metrics::{Metric, gauge};
 
 /// One reading.
-pub(crate) struct Standing {
+pub(crate) struct LimitStats {
     /// The mode in force was set while the cluster ran, and is another than the configured one.
     pub(crate) is_mode_overridden: bool,
     /// The fullest client of each rule and period.
-    pub(crate) fullest: Vec<Fullest>,
+    pub(crate) fullest: Vec<PeakUsage>,
     /// Live peers whose application or rate limit service uses a rule with a concurrency limit.
     pub(crate) peers_not_enforcing: u64,
 }
 
-impl Standing {
+impl LimitStats {
     pub(crate) const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "sync_mode_overridden",
@@ -27,7 +27,7 @@ impl Standing {
             "Highest per-key usage in the last completed window, as a fraction of the limit",
             |it, to| {
                 for fullest in &it.fullest {
-                    to.of([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
+                    to.labeled([fullest.rule.as_str(), fullest.period.as_str()], fullest.ratio);
                 }
             },
         ),

@@ -1,32 +1,32 @@
 //! The rules as the admin API shows and changes them.
 
 use weir_admin::views::{ChangeView, RuleSource, RuleView, rfc3339};
-use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, Refused};
+use weir_admin::{ClientAdmin as _, LimitsChange, Node as _, AdminError};
 use weir_cluster::{ClusterError, LimitChange, Member};
 use weir_config::{Config, nearest};
 use weir_core::{Money, Rule, RuleScope, SyncMode, UnixMillis, WindowLimit, Windows};
 
-use super::node::Observed;
+use super::node::NodeParts;
 use super::unavailable;
 
-impl Observed {
+impl NodeParts {
     /// Every rule in force, and changes that wait for one of their name.
     pub(crate) fn rule_views(&self) -> Vec<RuleView> {
         let rules = self.limiter.rules();
         let changes = self.cluster.limit_changes();
-        let waiting = changes.iter().filter(|(name, change)| {
+        let unconfigured = changes.iter().filter(|(name, change)| {
             change.windows.is_some() && !rules.iter().any(|(_, rule)| rule.name == **name)
         });
-        let waiting = waiting.map(|(name, change)| self.waiting_view(name, Some(change)));
+        let unconfigured = unconfigured.map(|(name, change)| self.unconfigured_view(name, Some(change)));
         let configured = rules
             .iter()
             .filter(|(_, rule)| !rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
-        let in_force = configured.map(|(_, rule)| self.rule_view(rule));
-        in_force.chain(waiting).collect()
+        let active = configured.map(|(_, rule)| self.rule_view(rule));
+        active.chain(unconfigured).collect()
     }
 
     /// What was set of a rule that the configuration of this node does not have; nothing once it was taken back.
-    fn waiting_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
+    fn unconfigured_view(&self, name: &str, change: Option<&LimitChange>) -> RuleView {
         RuleView {
             name: name.to_owned(),
             by: "(rule not configured on this node)".to_owned(),
@@ -34,7 +34,7 @@ impl Observed {
             mode: self.limiter.mode(),
             windows: change
                 .and_then(|change| change.windows.as_ref())
-                .map_or_else(Vec::new, texts),
+                .map_or_else(Vec::new, window_strings),
             source: RuleSource::Live,
             since: change.map(|change| rfc3339(change.at)),
             from: None,
@@ -66,22 +66,22 @@ impl Observed {
                 RuleScope::Upstream(name) => Some(format!("upstream {name}")),
             },
             mode,
-            windows: texts(&rule.windows),
+            windows: window_strings(&rule.windows),
             source: if set.is_some() {
                 RuleSource::Live
             } else {
                 RuleSource::Configuration
             },
-            since: Some(rfc3339(set.map_or(self.reloads.since(), |change| change.at))),
+            since: Some(rfc3339(set.map_or(self.reloads.loaded_at(), |change| change.at))),
             from: change
                 .filter(|change| mode == SyncMode::Bounded && self.is_pending(rule, change))
                 .and_then(|change| change.from.map(rfc3339)),
             change: set.map(|change| ChangeView {
                 version: change.count(),
                 by_node: change.by.to_string(),
-                configured: configured.map_or_else(Vec::new, |rule| texts(&rule.windows)),
+                configured: configured.map_or_else(Vec::new, |rule| window_strings(&rule.windows)),
             }),
-            unaware: change.map_or_else(Vec::new, |change| unaware(&members, &rule.name, change)),
+            unaware: change.map_or_else(Vec::new, |change| unaware_nodes(&members, &rule.name, change)),
             shadow: rule.options.shadow,
             until: set.and_then(|change| change.until.map(rfc3339)),
         }
@@ -94,16 +94,16 @@ impl Observed {
         windows.any(|window| change.from.is_none_or(|from| window.start <= from))
     }
 
-    pub(crate) fn find_rule(&self, name: &str) -> Result<(usize, Rule), Refused> {
+    pub(crate) fn find_rule(&self, name: &str) -> Result<(usize, Rule), AdminError> {
         let rules = self.limiter.rules();
         let found = rules.iter().find(|(_, rule)| rule.name == name);
-        found.map(|(place, rule)| (place, rule.clone())).ok_or_else(|| {
+        found.map(|(index, rule)| (index, rule.clone())).ok_or_else(|| {
             let near = nearest(name, rules.iter().map(|(_, rule)| rule.name.as_str()));
             let hint = near.map_or(
                 "; the first argument is the rule name, and `weir limits` lists all rules".to_owned(),
                 |near| format!("; did you mean `{near}`?"),
             );
-            Refused::NotFound(format!("rule `{name}` not found{hint}"))
+            AdminError::NotFound(format!("rule `{name}` not found{hint}"))
         })
     }
 
@@ -113,33 +113,33 @@ impl Observed {
         name: &str,
         change: LimitsChange,
         until: Option<UnixMillis>,
-    ) -> Result<RuleView, Refused> {
-        let is_waiting = || {
+    ) -> Result<RuleView, AdminError> {
+        let has_override = || {
             let changes = self.cluster.limit_changes();
             changes.get(name).is_some_and(|change| change.windows.is_some())
         };
         let rule = match self.find_rule(name) {
             Ok((_, rule)) => rule,
-            Err(_) if change == LimitsChange::TakeBack && is_waiting() => {
+            Err(_) if change == LimitsChange::TakeBack && has_override() => {
                 let set = self.cluster.set_limits(name.to_owned(), None).await;
-                return set.map(|()| self.waiting_view(name, None)).map_err(unavailable);
+                return set.map(|()| self.unconfigured_view(name, None)).map_err(unavailable);
             }
-            Err(refused) => return Err(refused),
+            Err(not_found) => return Err(not_found),
         };
-        let windows = self.wanted(&rule, change)?;
+        let windows = self.override_windows(&rule, change)?;
         match self
             .cluster
             .set_limits_until(name.to_owned(), windows, until)
             .await
         {
             Ok(()) => self.find_rule(name).map(|(_, rule)| self.rule_view(&rule)),
-            Err(error @ ClusterError::NotChanged(_)) => Err(Refused::Conflict(error.to_string())),
+            Err(error @ ClusterError::NotChanged(_)) => Err(AdminError::Conflict(error.to_string())),
             Err(error) => Err(unavailable(error)),
         }
     }
 
     /// The windows that `change` gives `rule`; `None` for those that the configuration does.
-    fn wanted(&self, rule: &Rule, change: LimitsChange) -> Result<Option<Windows>, Refused> {
+    fn override_windows(&self, rule: &Rule, change: LimitsChange) -> Result<Option<Windows>, AdminError> {
         let counts_money = self.money_rules().contains(&rule.name);
         let in_hits = |texts: &[String]| {
             let texts = texts.iter().map(|text| Money::to_hits(text, counts_money));
@@ -147,8 +147,8 @@ impl Observed {
         };
         Ok(match change {
             LimitsChange::TakeBack => None,
-            LimitsChange::Replace(windows) => Some(self.checked(rule, &in_hits(&windows)?)?),
-            LimitsChange::Amend(windows) => Some(self.checked(rule, &amended(rule, in_hits(&windows)?)?)?),
+            LimitsChange::Replace(windows) => Some(self.validate_windows(rule, &in_hits(&windows)?)?),
+            LimitsChange::Amend(windows) => Some(self.validate_windows(rule, &amend_windows(rule, in_hits(&windows)?)?)?),
         })
     }
 
@@ -157,22 +157,22 @@ impl Observed {
         &self,
         name: &str,
         change: LimitsChange,
-    ) -> Result<Vec<WindowLimit>, Refused> {
+    ) -> Result<Vec<WindowLimit>, AdminError> {
         let (_, rule) = self.find_rule(name)?;
-        let wanted = self.wanted(&rule, change)?;
+        let requested = self.override_windows(&rule, change)?;
         let configured = || self.limiter.configured_rule(name).map(|rule| rule.windows);
-        let windows = wanted.or_else(configured).unwrap_or_default();
+        let windows = requested.or_else(configured).unwrap_or_default();
         Ok(windows.into_iter().collect())
     }
 
-    fn checked(&self, rule: &Rule, windows: &[String]) -> Result<Windows, Refused> {
+    fn validate_windows(&self, rule: &Rule, windows: &[String]) -> Result<Windows, AdminError> {
         let config = self.config.load();
         let checked = config.check_change(rule, windows, &self.limiter.live_windows(), self.limiter.mode());
-        checked.map_err(Refused::Invalid)
+        checked.map_err(AdminError::Invalid)
     }
 
     /// Rules whose limits were changed in the running cluster.
-    pub(crate) fn changed_rules(&self) -> u64 {
+    pub(crate) fn changed_rule_count(&self) -> u64 {
         let changes = self.cluster.limit_changes();
         let changed = changes.iter().filter(|(_, change)| change.windows.is_some());
         changed.count() as u64
@@ -188,39 +188,39 @@ impl Observed {
     /// The same for each rule.
     pub(crate) fn changed_rule_views(&self) -> impl Iterator<Item = RuleView> {
         // A view looks at all members, and there may be thousands of rules.
-        let views = (self.changed_rules() > 0).then(|| self.rule_views());
+        let views = (self.changed_rule_count() > 0).then(|| self.rule_views());
         views.into_iter().flatten().filter(|rule| rule.change.is_some())
     }
 }
 
 /// Live nodes that do not publish `change` of `rule`.
-fn unaware(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> {
+fn unaware_nodes(members: &[Member], rule: &str, change: &LimitChange) -> Vec<String> {
     let knows = |member: &Member| {
-        let told = member.attributes.limits.as_deref();
-        told.is_some_and(|told| told.knows(rule, change))
+        let published = member.attributes.limits.as_deref();
+        published.is_some_and(|published| published.knows(rule, change))
     };
     let peers = members.iter().filter(|member| member.is_staying_peer());
-    let unaware = peers.filter(|member| !knows(member));
-    unaware.map(|member| member.replica.node.to_string()).collect()
+    let behind = peers.filter(|member| !knows(member));
+    behind.map(|member| member.replica.node.to_string()).collect()
 }
 
 /// The windows of `rule` with each of `windows` in place of the limit of the same kind and, for windows, the same length.
-fn amended(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, Refused> {
-    let mut amended = texts(&rule.windows);
+fn amend_windows(rule: &Rule, windows: Vec<String>) -> Result<Vec<String>, AdminError> {
+    let mut merged = window_strings(&rule.windows);
     for text in windows {
         let window: WindowLimit = text.parse().map_err(invalid)?;
         match rule.windows.iter().position(|known| known.replaces(window)) {
-            Some(place) => amended[place] = text,
-            None => amended.push(text),
+            Some(index) => merged[index] = text,
+            None => merged.push(text),
         }
     }
-    Ok(amended)
+    Ok(merged)
 }
 
-fn invalid(error: impl std::fmt::Display) -> Refused {
-    Refused::Invalid(error.to_string())
+fn invalid(error: impl std::fmt::Display) -> AdminError {
+    AdminError::Invalid(error.to_string())
 }
 
-fn texts(windows: &Windows) -> Vec<String> {
+fn window_strings(windows: &Windows) -> Vec<String> {
     windows.iter().map(ToString::to_string).collect()
 }

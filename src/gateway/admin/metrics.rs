@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 
 use weir_admin::metrics::{
-    self, DecisionCount, DiscoveryReading, GossipReading, HistogramReading, Metrics, WaitReading,
+    self, DecisionCount, DiscoveryStats, GossipStats, HistogramSnapshot, Metrics, TokenWaitStats,
 };
-use weir_cluster::{ClusterStatus, NameStatus};
+use weir_cluster::{ClusterStatus, DnsNameStatus};
 use weir_core::decide::Limiter;
-use weir_node::RuleReading;
+use weir_node::RuleStats;
 use weir_proxy::{
-    ProxySnapshot, RefusalReason, ReloadOutcome, RouteReading, TransportFailure, UpstreamFailure,
-    UpstreamReading, WaitEnd,
+    ProxySnapshot, RefusalReason, ReloadOutcome, RouteStats, TransportFailure, UpstreamFailure,
+    UpstreamStats, WaitOutcome,
 };
-use weir_ratelimit_service::{Api, Outcome, RatelimitSnapshot};
+use weir_ratelimit_service::{Api, CallOutcome, RatelimitSnapshot};
 
 pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
-    metrics.routes = proxy.routes.iter().map(route).collect();
+    metrics.routes = proxy.routes.iter().map(route_metrics).collect();
     metrics.requests_refused = labeled(RefusalReason::ALL.map(RefusalReason::label), proxy.refused);
-    metrics.upstreams = proxy.upstreams.iter().map(upstream).collect();
+    metrics.upstreams = proxy.upstreams.iter().map(upstream_metrics).collect();
     metrics.requests_in_flight = proxy.in_flight;
     metrics.connections = proxy.connections;
     metrics.connections_refused = proxy.connections_refused;
@@ -32,11 +32,11 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
     metrics.certificate_ends = certificates
         .map(|one| (one.file.clone(), one.not_after))
         .collect();
-    metrics.waits = WaitReading {
+    metrics.waits = TokenWaitStats {
         started: proxy.waits_started,
         turned_away: proxy.turned_away,
-        ended: labeled(WaitEnd::ALL.map(WaitEnd::label), proxy.waits),
-        duration: HistogramReading::new(proxy.wait_time, proxy.wait_micros),
+        ended: labeled(WaitOutcome::ALL.map(WaitOutcome::label), proxy.waits),
+        duration: HistogramSnapshot::new(proxy.wait_time, proxy.wait_micros),
         denied_short: proxy.denied_short,
         denied_without_share: proxy.denied_without_share,
     };
@@ -45,9 +45,9 @@ pub(super) fn read_proxy(metrics: &mut Metrics, proxy: &ProxySnapshot) {
 /// Adds the metrics of the rate limit service. Its waits are added to the proxy's.
 pub(super) fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     for (api, counts) in Api::ALL.into_iter().zip(service.requests) {
-        let outcomes = Outcome::ALL.map(Outcome::label).into_iter().zip(counts);
-        let reading = |(outcome, count)| (api.label(), outcome, count);
-        metrics.service_requests.extend(outcomes.map(reading));
+        let outcomes = CallOutcome::ALL.map(CallOutcome::label).into_iter().zip(counts);
+        let stats = |(outcome, count)| (api.label(), outcome, count);
+        metrics.service_requests.extend(outcomes.map(stats));
     }
     metrics.service_shadow_denied = service.shadow_denied;
     metrics.service_connections = service.connections;
@@ -59,11 +59,11 @@ pub(super) fn read_service(metrics: &mut Metrics, service: &RatelimitSnapshot) {
     for ((_, sum), more) in waits.ended.iter_mut().zip(service.waits) {
         *sum += more;
     }
-    let own = HistogramReading::new(service.wait_time, service.wait_micros);
-    for ((_, sum), (_, more)) in waits.duration.buckets.iter_mut().zip(own.buckets) {
+    let histogram = HistogramSnapshot::new(service.wait_time, service.wait_micros);
+    for ((_, sum), (_, more)) in waits.duration.buckets.iter_mut().zip(histogram.buckets) {
         *sum += more;
     }
-    waits.duration.sum_seconds += own.sum_seconds;
+    waits.duration.sum_seconds += histogram.sum_seconds;
 }
 
 /// Pairs each label with its count.
@@ -71,25 +71,25 @@ fn labeled<const N: usize>(labels: [&'static str; N], counts: [u64; N]) -> Vec<(
     labels.into_iter().zip(counts).collect()
 }
 
-fn route(reading: &RouteReading) -> metrics::RouteReading {
-    metrics::RouteReading {
-        route: reading.route.clone(),
-        upstream: reading.upstream.clone(),
-        requests: labeled(["1xx", "2xx", "3xx", "4xx", "5xx"], reading.responses),
-        duration: HistogramReading::new(reading.latency, reading.latency_micros),
+fn route_metrics(stats: &RouteStats) -> metrics::RouteStats {
+    metrics::RouteStats {
+        route: stats.route.clone(),
+        upstream: stats.upstream.clone(),
+        requests: labeled(["1xx", "2xx", "3xx", "4xx", "5xx"], stats.responses),
+        duration: HistogramSnapshot::new(stats.latency, stats.latency_micros),
     }
 }
 
 /// Adds the decisions of each rule, labeled with its current sync mode.
-pub(super) fn read_rules(metrics: &mut Metrics, readings: BTreeMap<String, RuleReading>, limiter: &Limiter) {
+pub(super) fn read_rules(metrics: &mut Metrics, rule_stats: BTreeMap<String, RuleStats>, limiter: &Limiter) {
     let rules = limiter.rules();
-    let modes = rules.iter().filter(|(_, rule)| readings.contains_key(&rule.name));
+    let modes = rules.iter().filter(|(_, rule)| rule_stats.contains_key(&rule.name));
     let modes: BTreeMap<_, _> = modes
         .map(|(_, rule)| (&rule.name, rule.mode_in(limiter.mode())))
         .collect();
-    for (rule, reading) in readings {
-        if let Some(admitted) = reading.admitted {
-            let outcomes = [("admitted", admitted), ("denied", reading.denied.values().sum())];
+    for (rule, stats) in rule_stats {
+        if let Some(admitted) = stats.admitted {
+            let outcomes = [("admitted", admitted), ("denied", stats.denied.values().sum())];
             metrics
                 .decisions
                 .extend(outcomes.map(|(outcome, count)| DecisionCount {
@@ -99,18 +99,18 @@ pub(super) fn read_rules(metrics: &mut Metrics, readings: BTreeMap<String, RuleR
                     count,
                 }));
         }
-        let denials = reading.denied.into_iter();
+        let denials = stats.denied.into_iter();
         metrics
             .denials
             .extend(denials.map(|(reason, count)| (rule.clone(), reason, count)));
-        if reading.shadowed > 0 {
-            metrics.shadow_denials.push((rule, reading.shadowed));
+        if stats.shadowed > 0 {
+            metrics.shadow_denials.push((rule, stats.shadowed));
         }
     }
 }
 
-fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
-    let endpoints = reading.endpoints.iter().map(|endpoint| {
+fn upstream_metrics(stats: &UpstreamStats) -> metrics::UpstreamStats {
+    let endpoints = stats.endpoints.iter().map(|endpoint| {
         let state = match (endpoint.is_healthy, endpoint.is_ejected) {
             (false, _) => "unhealthy",
             (true, true) => "ejected",
@@ -118,28 +118,28 @@ fn upstream(reading: &UpstreamReading) -> metrics::UpstreamReading {
         };
         (endpoint.name.clone(), state)
     });
-    metrics::UpstreamReading {
-        name: reading.name.clone(),
+    metrics::UpstreamStats {
+        name: stats.name.clone(),
         endpoints: endpoints.collect(),
-        panic: reading.is_panic,
-        in_flight: reading.in_flight,
-        ejections: reading.ejections,
+        panic: stats.is_panic,
+        in_flight: stats.in_flight,
+        ejections: stats.ejections,
         retries: [
-            ("sent", reading.retries),
-            ("over_budget", reading.retries_refused),
+            ("sent", stats.retries),
+            ("over_budget", stats.retries_refused),
         ],
         pending_refused: [
-            ("queue_full", reading.pending_refused),
-            ("timed_out", reading.pending_timed_out),
+            ("queue_full", stats.pending_refused),
+            ("timed_out", stats.pending_timed_out),
         ],
-        failures: labeled(UpstreamFailure::ALL.map(UpstreamFailure::label), reading.failures),
+        failures: labeled(UpstreamFailure::ALL.map(UpstreamFailure::label), stats.failures),
     }
 }
 
 pub(super) fn read_cluster(metrics: &mut Metrics, status: &ClusterStatus) {
     let discovery = &status.discovery;
-    let failing = |name: &NameStatus| (name.name.clone(), name.error.is_some());
-    metrics.discovery = DiscoveryReading {
+    let failing = |name: &DnsNameStatus| (name.name.clone(), name.error.is_some());
+    metrics.discovery = DiscoveryStats {
         addresses: discovery.addresses as u64,
         lookups: discovery.lookups.to_vec(),
         names_failing: discovery.names.iter().map(failing).collect(),
@@ -149,7 +149,7 @@ pub(super) fn read_cluster(metrics: &mut Metrics, status: &ClusterStatus) {
     metrics.roster = status.escrow;
     metrics.records_malformed = status.malformed_records;
     metrics.transfers = status.transfers;
-    metrics.gossip = GossipReading {
+    metrics.gossip = GossipStats {
         datagrams_received: status.transport.datagrams_received,
         datagrams_sent: status.transport.datagrams_sent,
         bytes_received: status.transport.bytes_received,

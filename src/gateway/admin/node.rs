@@ -10,59 +10,59 @@ use arc_swap::ArcSwap;
 use async_trait::async_trait;
 use tokio::time::MissedTickBehavior;
 use weir_admin::metrics::{Metrics, Scrape};
-use weir_admin::status::Insight;
+use weir_admin::status::StatusInputs;
 use weir_admin::views::{
-    ForgetView, ModeView, NameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
+    ForgetView, ModeView, DnsNameView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleView, SelfView, StatusView, UnbanView, rfc3339,
 };
-use weir_admin::{self, ClientAdmin, LimitsChange, Node, Refused};
-use weir_cluster::snapshot::Keeper;
-use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, NameStatus, RowCounts};
+use weir_admin::{self, ClientAdmin, LimitsChange, Node, AdminError};
+use weir_cluster::snapshot::SnapshotWriter;
+use weir_cluster::{ClusterHandle, ClusterStatus, ModeVersion, DnsNameStatus, RowCounts};
 use weir_config::Config;
 use weir_core::decide::Limiter;
-use weir_core::gossip::AuditReading;
+use weir_core::gossip::AuditReport;
 use weir_core::replica::{NodeId, ReplicaId};
 use weir_core::table::RowRef;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
-use weir_node::memory::deferred_drop::Heavy;
+use weir_node::memory::deferred_drop::DeferredArc;
 use weir_node::peers::{self, incarnation};
-use weir_node::{CapacityReading, LeaseReading, Monitor};
+use weir_node::{CapacityStats, LeaseStats, Monitor};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 
-use super::limit_metrics::Standing;
+use super::limit_metrics::LimitStats;
 use super::metrics::{read_cluster, read_proxy, read_rules, read_service};
 use super::occupancy_metrics::Occupancy;
 use super::unavailable;
-use crate::config::reload_stats::ReloadCounts;
-use crate::kubernetes::SeenObjects;
+use crate::config::reload_stats::ReloadStats;
+use crate::kubernetes::KubernetesStatus;
 use crate::signing_keys::KeyWait;
 
 /// A change of readiness is published within this time.
 const READINESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The observable parts of a running node.
-pub(crate) struct Observed {
-    pub(crate) config: Arc<ArcSwap<Heavy<Config>>>,
-    pub(crate) reloads: Arc<ReloadCounts>,
+pub(crate) struct NodeParts {
+    pub(crate) config: Arc<ArcSwap<DeferredArc<Config>>>,
+    pub(crate) reloads: Arc<ReloadStats>,
     pub(crate) replica: ReplicaId,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) proxy_metrics: Arc<ProxyMetrics>,
     pub(crate) ratelimit_metrics: Option<Arc<RatelimitMetrics>>,
     pub(crate) cluster: Arc<ClusterHandle>,
-    pub(crate) draining: Arc<AtomicBool>,
-    pub(crate) closed: AtomicBool,
-    pub(crate) keeper: Option<Arc<Keeper>>,
-    pub(crate) objects: Option<SeenObjects>,
+    pub(crate) is_draining: Arc<AtomicBool>,
+    pub(crate) is_closed: AtomicBool,
+    pub(crate) snapshot_writer: Option<Arc<SnapshotWriter>>,
+    pub(crate) kubernetes: Option<KubernetesStatus>,
     pub(crate) occupancy: Arc<Occupancy>,
     pub(crate) monitor: Arc<Monitor>,
     pub(crate) key_wait: KeyWait,
 }
 
 #[async_trait]
-impl Node for Observed {
+impl Node for NodeParts {
     fn now(&self) -> UnixMillis {
         wall_clock()
     }
@@ -73,13 +73,13 @@ impl Node for Observed {
 
     /// Listeners are up and the configuration is loaded before anybody can ask.
     fn missing(&self) -> Vec<String> {
-        let draining = self.draining.load(Ordering::Acquire).then_some("stopping");
-        let missing = self.missing_to_serve().into_iter().flatten().chain(draining);
+        let draining = self.is_draining.load(Ordering::Acquire).then_some("stopping");
+        let missing = self.unready_reasons().into_iter().flatten().chain(draining);
         missing.map(str::to_owned).collect()
     }
 
     fn serves(&self) -> bool {
-        self.missing_to_serve() == [None; 4] && !self.closed.load(Ordering::Acquire)
+        self.unready_reasons() == [None; 4] && !self.is_closed.load(Ordering::Acquire)
     }
 
     fn peers(&self) -> PeersView {
@@ -95,19 +95,19 @@ impl Node for Observed {
         let this = incarnation(&self.replica);
         let missing = self.cluster.missing().into_iter();
         let missing = missing.map(|(replica, missing)| (incarnation(&replica), missing));
-        let insight = Insight {
+        let inputs = StatusInputs {
             now: self.now(),
             mode_configured: (self.cluster.mode().version > 0).then_some(self.config.load().sync.mode),
             missing: missing.chain([(this.clone(), self.missing())]).collect(),
             departed: peers::departed(&self.cluster.members()),
             changed_rules: self.changed_rule_views().collect(),
             metrics: self.metrics(),
-            ..Insight::default()
+            ..StatusInputs::default()
         };
         let published = self.monitor.peer_problems().into_iter();
         let published = published.map(|(replica, problems)| (incarnation(&replica), problems));
         let local = published.chain([(this, self.monitor.local_problems())]).collect();
-        weir_admin::status::status_with(&self.peers(), &insight, &self.monitor.cluster_problems(), &local)
+        weir_admin::status::status_with(&self.peers(), &inputs, &self.monitor.cluster_problems(), &local)
     }
 
     fn mode(&self) -> ModeView {
@@ -118,7 +118,7 @@ impl Node for Observed {
         Some(self)
     }
 
-    fn audit(&self) -> Arc<AuditReading> {
+    fn audit(&self) -> Arc<AuditReport> {
         Arc::clone(&self.cluster.status().audit)
     }
 
@@ -142,12 +142,12 @@ impl Node for Observed {
             .iter()
             .filter_map(|peer| Some((peer.node_id.clone(), peer.clock_offset_ms?)));
         let status = self.cluster.status();
-        let heard = || status.peers.iter().filter(|peer| peer.live);
-        let silences = heard().filter_map(|peer| {
+        let live_peers = || status.peers.iter().filter(|peer| peer.live);
+        let silences = live_peers().filter_map(|peer| {
             let silence = i64::try_from(peer.last_heard?.as_millis()).ok()?;
             Some((peer.replica.node.to_string(), silence))
         });
-        let unacknowledged = heard().map(|peer| (peer.replica.node.to_string(), peer.unacknowledged));
+        let unacknowledged = live_peers().map(|peer| (peer.replica.node.to_string(), peer.unacknowledged));
         let mut metrics = Metrics {
             ready: self.missing().is_empty(),
             mode: self.limiter.mode(),
@@ -160,21 +160,21 @@ impl Node for Observed {
             peer_silences_ms: silences.collect(),
             peer_unacknowledged: unacknowledged.collect(),
             config_mismatches: live.iter().filter(|peer| !peer.config_matches).count() as u64,
-            config_reloads: self.reloads.readings(),
-            config_is_refused: self.reloads.refusal.load().is_some(),
+            config_reloads: self.reloads.by_outcome(),
+            config_is_refused: self.reloads.last_error.load().is_some(),
             client_resets: u64::from(self.limiter.counters().live_resets()),
-            limits_changed: self.changed_rules(),
-            snapshots: self.keeper.as_ref().map(|keeper| keeper.reading()),
+            limits_changed: self.changed_rule_count(),
+            snapshots: self.snapshot_writer.as_ref().map(|writer| writer.stats()),
             ..Metrics::default()
         };
         read_proxy(&mut metrics, &self.proxy_metrics.snapshot());
-        read_rules(&mut metrics, self.monitor.rules(), &self.limiter);
+        read_rules(&mut metrics, self.monitor.rule_stats(), &self.limiter);
         if let Some(service) = &self.ratelimit_metrics {
             read_service(&mut metrics, &service.snapshot());
         }
         read_cluster(&mut metrics, &status);
-        metrics.audited = weir_admin::audit::readings(&status.audit, &self.limiter);
-        metrics.audited_excess = weir_admin::audit::totals(&status.audit, &self.limiter);
+        metrics.audited = weir_admin::audit::window_samples(&status.audit, &self.limiter);
+        metrics.audited_excess = weir_admin::audit::excess_samples(&status.audit, &self.limiter);
         metrics
     }
 
@@ -183,21 +183,21 @@ impl Node for Observed {
         let published = self.monitor.peer_problems().into_values().flatten();
         let unenforced =
             published.filter(|problem| matches!(problem, Problem::ConcurrencyNotEnforced { .. }));
-        let standing = Standing {
+        let stats = LimitStats {
             peers_not_enforcing: unenforced.count() as u64,
             is_mode_overridden: set.version > 0 && set.mode != self.config.load().sync.mode,
-            fullest: weir_admin::audit::fullest(&self.cluster.status().audit, &self.limiter),
+            fullest: weir_admin::audit::peak_usage(&self.cluster.status().audit, &self.limiter),
         };
         scrape.add(Monitor::METRICS, &self.monitor)?;
-        scrape.add(Standing::METRICS, &standing)?;
-        scrape.add(LeaseReading::METRICS, &self.monitor.leases())?;
+        scrape.add(LimitStats::METRICS, &stats)?;
+        scrape.add(LeaseStats::METRICS, &self.monitor.lease_stats())?;
         scrape.add(Occupancy::METRICS, &self.occupancy)?;
-        scrape.add(CapacityReading::METRICS, &self.monitor.capacity())?;
+        scrape.add(CapacityStats::METRICS, &self.monitor.capacity_stats())?;
         scrape.add(ProxyMetrics::METRICS, &self.proxy_metrics)?;
         if let Some(service) = &self.ratelimit_metrics {
             scrape.add(RatelimitMetrics::METRICS, service)?;
         }
-        match &self.objects {
+        match &self.kubernetes {
             Some(objects) => objects.add_metrics(scrape),
             None => Ok(()),
         }
@@ -208,11 +208,11 @@ impl Node for Observed {
         self.cluster.row_counts(rows).await.unwrap_or_default()
     }
 
-    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, Refused> {
+    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError> {
         let config = self.config.load();
-        let live = || config.objection_to_live(&self.limiter.live_windows(), mode);
-        if let Some(objection) = config.objection_to(mode).or_else(live) {
-            return Err(Refused::Conflict(objection));
+        let live = || config.override_conflict(&self.limiter.live_windows(), mode);
+        if let Some(conflict) = config.mode_conflict(mode).or_else(live) {
+            return Err(AdminError::Conflict(conflict));
         }
         self.cluster
             .set_mode(mode)
@@ -225,7 +225,7 @@ impl Node for Observed {
         self.rule_views()
     }
 
-    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, Refused> {
+    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, AdminError> {
         let view = self.change_limits(rule, change, None).await?;
         self.save_snapshot().await.map(|()| view)
     }
@@ -235,21 +235,21 @@ impl Node for Observed {
         rule: &str,
         change: LimitsChange,
         until: UnixMillis,
-    ) -> Result<RuleView, Refused> {
+    ) -> Result<RuleView, AdminError> {
         let view = self.change_limits(rule, change, Some(until)).await?;
         self.save_snapshot().await.map(|()| view)
     }
 
-    fn windows_after(&self, rule: &str, change: LimitsChange) -> Result<Vec<WindowLimit>, Refused> {
+    fn windows_after(&self, rule: &str, change: LimitsChange) -> Result<Vec<WindowLimit>, AdminError> {
         self.changed_windows(rule, change)
     }
 
-    async fn reset(&self, rule: &str, who: ResetRequest) -> Result<ResetView, Refused> {
-        self.reset_client(rule, who).await
+    async fn reset(&self, rule: &str, request: ResetRequest) -> Result<ResetView, AdminError> {
+        self.reset_client(rule, request).await
     }
 
-    async fn unban(&self, rule: &str, who: ResetRequest) -> Result<UnbanView, Refused> {
-        self.unban_client(rule, who).await
+    async fn unban(&self, rule: &str, request: ResetRequest) -> Result<UnbanView, AdminError> {
+        self.unban_client(rule, request).await
     }
 
     async fn roster(&self) -> Result<RosterView, String> {
@@ -257,32 +257,32 @@ impl Node for Observed {
         Ok(super::roster::view(&status))
     }
 
-    async fn forget(&self, node: NodeId) -> Result<ForgetView, Refused> {
+    async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError> {
         super::roster::forget(&self.cluster, node).await
     }
 }
 
-impl Observed {
+impl NodeParts {
     /// Returns the reasons why this node is not ready, other than a shutdown.
-    fn missing_to_serve(&self) -> [Option<&'static str>; 4] {
+    fn unready_reasons(&self) -> [Option<&'static str>; 4] {
         let joining = !self.cluster.ready();
         let superseded = self.cluster.superseded();
-        let unheard = !self.has_rules();
+        let lacks_rules = !self.has_rules();
         let lacks_keys = !joining
-            && !unheard
+            && !lacks_rules
             && self
                 .key_wait
-                .lasts(&self.proxy_metrics, &self.cluster, &self.monitor);
+                .must_wait(&self.proxy_metrics, &self.cluster, &self.monitor);
         [
             joining.then_some("waiting for the initial counter sync with peers"),
             superseded.then_some("a newer process is running with the same node ID"),
-            unheard.then_some("waiting for Gateways and routes from the Kubernetes API server"),
+            lacks_rules.then_some("waiting for Gateways and routes from the Kubernetes API server"),
             lacks_keys.then_some("waiting for JWT signing keys that a peer has"),
         ]
     }
 
     fn self_view(&self, status: &ClusterStatus) -> SelfView {
-        let draining = self.draining.load(Ordering::Acquire);
+        let draining = self.is_draining.load(Ordering::Acquire);
         let config = self.config.load();
         let node = NodeView {
             node_id: self.replica.node.to_string(),
@@ -321,7 +321,7 @@ fn mode_view(set: ModeVersion) -> ModeView {
 }
 
 /// Publishes this node's readiness to its peers, for as long as it is polled.
-pub(crate) async fn publish_readiness(node: Arc<Observed>) {
+pub(crate) async fn publish_readiness(node: Arc<NodeParts>) {
     let mut published = None;
     let mut ticks = tokio::time::interval(READINESS_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -335,8 +335,8 @@ pub(crate) async fn publish_readiness(node: Arc<Observed>) {
     }
 }
 
-fn name_view(name: &NameStatus) -> NameView {
-    NameView {
+fn name_view(name: &DnsNameStatus) -> DnsNameView {
+    DnsNameView {
         name: name.name.clone(),
         addresses: name.addresses.iter().map(SocketAddr::to_string).collect(),
         error: name.error.clone(),

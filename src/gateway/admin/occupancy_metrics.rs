@@ -15,19 +15,19 @@ use weir_telemetry::metrics::{Metric, gauge};
 /// The shortest pause between two scans.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The pause is this many times as long as the scan, which limits scanning to 2% of a core.
-const PAUSE_PER_SCAN: u32 = 50;
+const PAUSE_FACTOR: u32 = 50;
 /// Bounds the effect of a clock step or a suspended process.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// A number for each rule that has a limit of some kind.
-type ByRule = Vec<(String, u64)>;
+type RuleCounts = Vec<(String, u64)>;
 
 /// The results of the last scans.
 #[derive(Default)]
 pub(crate) struct Occupancy {
-    slots: ArcSwap<ByRule>,
-    queued: ArcSwap<ByRule>,
-    bans: ArcSwap<ByRule>,
+    slots: ArcSwap<RuleCounts>,
+    queued: ArcSwap<RuleCounts>,
+    bans: ArcSwap<RuleCounts>,
 }
 
 impl Occupancy {
@@ -56,12 +56,12 @@ impl Occupancy {
     pub(crate) async fn sample(self: Arc<Self>, limiter: Arc<Limiter>) {
         // Separately, so that a large counter table does not delay the numbers of requests.
         tokio::join!(
-            self.repeat(&limiter, |it, limiter, _| it.count_requests(limiter)),
-            self.repeat(&limiter, Self::count_bans),
+            self.scan_periodically(&limiter, |it, limiter, _| it.count_requests(limiter)),
+            self.scan_periodically(&limiter, Self::count_bans),
         );
     }
 
-    async fn repeat(self: &Arc<Self>, limiter: &Arc<Limiter>, scan: fn(&Self, &Limiter, UnixMillis)) {
+    async fn scan_periodically(self: &Arc<Self>, limiter: &Arc<Limiter>, scan: fn(&Self, &Limiter, UnixMillis)) {
         loop {
             let (this, limiter) = (Arc::clone(self), Arc::clone(limiter));
             let scanned = tokio::task::spawn_blocking(move || {
@@ -70,45 +70,45 @@ impl Occupancy {
                 wall_clock().since(started)
             });
             let time = scanned.await.unwrap_or(PAUSE_MAX);
-            tokio::time::sleep(time.saturating_mul(PAUSE_PER_SCAN).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            tokio::time::sleep(time.saturating_mul(PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
         }
     }
 
     fn count_requests(&self, limiter: &Limiter) {
-        let mut slots = zeros(limiter, |kind| kind == LimitKind::Concurrency);
-        let mut queued = zeros(limiter, |kind| kind == LimitKind::Queue);
+        let mut slots = zero_counts(limiter, |kind| kind == LimitKind::Concurrency);
+        let mut queued = zero_counts(limiter, |kind| kind == LimitKind::Queue);
         if !slots.is_empty() || !queued.is_empty() {
             for load in limiter.key_loads() {
                 slots.entry(load.rule).and_modify(|(_, sum)| *sum += load.slots);
                 queued.entry(load.rule).and_modify(|(_, sum)| *sum += load.queued);
             }
         }
-        self.slots.store(by_name(slots));
-        self.queued.store(by_name(queued));
+        self.slots.store(sorted_by_name(slots));
+        self.queued.store(sorted_by_name(queued));
     }
 
     fn count_bans(&self, limiter: &Limiter, now: UnixMillis) {
-        let mut bans = zeros(limiter, |kind| matches!(kind, LimitKind::Ban { .. }));
+        let mut bans = zero_counts(limiter, |kind| matches!(kind, LimitKind::Ban { .. }));
         for ban in limiter.bans(now) {
             bans.entry(ban.rule).and_modify(|(_, sum)| *sum += 1);
         }
-        self.bans.store(by_name(bans));
+        self.bans.store(sorted_by_name(bans));
     }
 }
 
 /// Returns the name and a zero for each rule with a limit that `is_wanted`, by the rule's place.
-fn zeros(limiter: &Limiter, is_wanted: fn(LimitKind) -> bool) -> HashMap<usize, (String, u64)> {
+fn zero_counts(limiter: &Limiter, is_wanted: fn(LimitKind) -> bool) -> HashMap<usize, (String, u64)> {
     let rules = limiter.rules();
     let wanted = rules
         .iter()
         .filter(|(_, rule)| rule.windows.iter().any(|limit| is_wanted(limit.kind())));
     wanted
-        .map(|(place, rule)| (place, (rule.name.clone(), 0)))
+        .map(|(index, rule)| (index, (rule.name.clone(), 0)))
         .collect()
 }
 
-fn by_name(sums: HashMap<usize, (String, u64)>) -> Arc<ByRule> {
-    let mut sums: ByRule = sums.into_values().collect();
+fn sorted_by_name(sums: HashMap<usize, (String, u64)>) -> Arc<RuleCounts> {
+    let mut sums: RuleCounts = sums.into_values().collect();
     sums.sort_unstable();
     Arc::new(sums)
 }

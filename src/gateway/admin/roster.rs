@@ -1,37 +1,37 @@
 //! The roster as the admin API shows it.
 
-use weir_admin::Refused;
-use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, WillView, rfc3339};
+use weir_admin::AdminError;
+use weir_admin::views::{ForgetView, MemberView, RosterView, ShareView, HandoffView, rfc3339};
 use weir_cluster::{ClusterError, ClusterHandle};
-use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, WillStatus};
+use weir_core::bounded::{EscrowStatus, ForgetError, MemberStatus, PeriodStatus, HandoffStatus};
 use weir_core::replica::{NodeId, ReplicaId};
 
 /// What `GET /v1/roster` answers.
 pub(crate) fn view(status: &EscrowStatus) -> RosterView {
     RosterView {
         bounded: status.involved,
-        members: status.members.iter().map(member).collect(),
-        shares: status.periods.iter().map(share).collect(),
+        members: status.members.iter().map(member_view).collect(),
+        shares: status.periods.iter().map(share_view).collect(),
         inherited: status.inherited.iter().map(ReplicaId::to_string).collect(),
-        wills: status.wills.iter().map(will).collect(),
+        wills: status.wills.iter().map(handoff_view).collect(),
     }
 }
 
 /// What `POST /v1/roster/forget` does.
-pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, Refused> {
+pub(crate) async fn forget(cluster: &ClusterHandle, node: NodeId) -> Result<ForgetView, AdminError> {
     match cluster.forget(node).await {
         Ok(gone) => Ok(ForgetView {
             forgotten: gone.iter().map(ReplicaId::to_string).collect(),
         }),
-        Err(ClusterError::NotForgotten(reason @ ForgetError::Unknown)) => Err(Refused::NotFound(format!(
+        Err(ClusterError::NotForgotten(reason @ ForgetError::Unknown)) => Err(AdminError::NotFound(format!(
             "{reason}; `weir roster` lists the current members"
         ))),
-        Err(ClusterError::NotForgotten(reason)) => Err(Refused::Conflict(reason.to_string())),
+        Err(ClusterError::NotForgotten(reason)) => Err(AdminError::Conflict(reason.to_string())),
         Err(error) => Err(super::unavailable(error)),
     }
 }
 
-fn member(status: &MemberStatus) -> MemberView {
+fn member_view(status: &MemberStatus) -> MemberView {
     MemberView {
         node_id: status.replica.node.to_string(),
         generation: status.replica.generation.0,
@@ -43,7 +43,7 @@ fn member(status: &MemberStatus) -> MemberView {
     }
 }
 
-fn share(status: &PeriodStatus) -> ShareView {
+fn share_view(status: &PeriodStatus) -> ShareView {
     ShareView {
         period: status.period.to_string(),
         window_start: rfc3339(status.window.start),
@@ -53,8 +53,8 @@ fn share(status: &PeriodStatus) -> ShareView {
     }
 }
 
-fn will(status: &WillStatus) -> WillView {
-    WillView {
+fn handoff_view(status: &HandoffStatus) -> HandoffView {
+    HandoffView {
         leaver: status.leaver.to_string(),
         heir: status.heir.to_string(),
         executed: status.executed,

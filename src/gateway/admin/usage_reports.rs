@@ -8,23 +8,23 @@ use weir_core::clients::family_id;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, Window};
 use weir_telemetry::clock::wall_clock;
-use weir_telemetry::problem::{Problem, listed};
+use weir_telemetry::problem::{Problem, join_names};
 
-use super::node::Observed;
-use crate::kubernetes::SeenObjects;
+use super::node::NodeParts;
+use crate::kubernetes::KubernetesStatus;
 
 /// Peers learn of a gap within this time. Membership remembers a dead node for much longer.
-const INTERVAL: Duration = Duration::from_secs(1);
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval until the node has its rules, because its predecessor may be about to leave.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 
-impl Observed {
+impl NodeParts {
     /// Returns whether the rules from Kubernetes have arrived, if any are expected.
     pub(crate) fn has_rules(&self) -> bool {
-        self.objects.as_ref().is_none_or(SeenObjects::are_in_force)
+        self.kubernetes.as_ref().is_none_or(KubernetesStatus::is_applied)
     }
 
-    /// Waits until [`Observed::has_rules`].
+    /// Waits until [`NodeParts::has_rules`].
     pub(crate) async fn wait_for_rules(&self) {
         while !self.has_rules() {
             tokio::time::sleep(STARTUP_INTERVAL).await;
@@ -37,19 +37,19 @@ impl Observed {
         self.limiter.counters().keep_ended(None);
         let _ = self.cluster.wait_ready().await;
         while self.update_history(false).await.is_some() {
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(UPDATE_INTERVAL).await;
         }
     }
 
     /// Records the windows that the current rules report.
-    pub(crate) fn note_meters(&self) {
+    pub(crate) fn record_meters(&self) {
         let (rules, clients) = (self.limiter.rules(), self.limiter.clients());
         let meters = rules
             .iter()
             .filter(|(_, rule)| rule.overrides.is_none())
             .flat_map(|(_, rule)| {
                 let periods = clients.reported_periods(rule).into_iter();
-                periods.map(move |period| meter(rule, period))
+                periods.map(move |period| meter_id(rule, period))
             });
         if self.has_rules() {
             self.cluster.set_meters(meters.collect());
@@ -64,7 +64,7 @@ impl Observed {
             Some(peers) if peers.is_empty() => {}
             Some(peers) => gaps.push(format!(
                 "the latest counts of {} have not arrived: such a node is starting, unreachable or not upgraded; export again",
-                listed(peers.iter().map(|peer| peer.node.to_string()))
+                join_names(peers.iter().map(|peer| peer.node.to_string()))
             )),
         }
         let is_split = |problem: &Problem| {
@@ -77,12 +77,12 @@ impl Observed {
         let describe = |problem: Problem| problem.finding("this node").problem;
         gaps.extend(self.monitor.problems().into_iter().filter(is_split).map(describe));
         let by_window = windows.iter().flat_map(|&(period, window)| {
-            let recorded = self.cluster.gaps(&meter(rule, period), window);
+            let recorded = self.cluster.gaps(&meter_id(rule, period), window);
             gaps.iter().cloned().chain(recorded).map(move |gap| (period, gap))
         });
         Completeness {
             gaps: by_window.collect(),
-            notes: self
+            warnings: self
                 .cluster
                 .snapshot_problems(wall_clock())
                 .into_iter()
@@ -96,12 +96,12 @@ impl Observed {
         if !self.cluster.ready() || !self.has_rules() {
             return None;
         }
-        self.note_meters();
+        self.record_meters();
         self.cluster.exchange_history(for_report).await.ok()
     }
 }
 
 /// Returns the ID of the window of `period` under `rule` and its tiers.
-fn meter(rule: &Rule, period: Period) -> String {
+fn meter_id(rule: &Rule, period: Period) -> String {
     format!("{:x}/{period}", family_id(rule).0)
 }

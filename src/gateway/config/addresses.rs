@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use weir_config::Config;
-use weir_node::memory::deferred_drop::Heavy;
+use weir_node::memory::deferred_drop::DeferredArc;
 
 /// The configuration in force, with the addresses where the node really listens.
-pub(crate) type Shown = Heavy<Config>;
+pub(crate) type BoundConfig = DeferredArc<Config>;
 
 /// Where a node really listens: with port 0 in the configuration, the port that the system chose.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,9 +24,9 @@ pub struct Addresses {
 
 impl Addresses {
     /// `config`, with these in place of those that it asks for. It is copied only where they differ: it may have thousands of upstreams.
-    pub(crate) fn shown_in(&self, config: &Arc<Config>) -> Shown {
-        let asked = config.listen.iter().map(|listener| &listener.address);
-        if asked.eq(&self.listen)
+    pub(crate) fn apply_to(&self, config: &Arc<Config>) -> BoundConfig {
+        let configured = config.listen.iter().map(|listener| &listener.address);
+        if configured.eq(&self.listen)
             && (config.admin.listen, config.ratelimit.listen) == (self.admin, self.ratelimit)
         {
             return Arc::clone(config).into();

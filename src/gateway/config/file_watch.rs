@@ -13,9 +13,9 @@ use weir_config::CONSUMERS_FILE_BYTES_MAX;
 
 /// Some files as they were at one moment: the SHA-256 of each, `None` where it could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Look(BTreeMap<PathBuf, Option<[u8; 32]>>);
+pub struct FileDigests(BTreeMap<PathBuf, Option<[u8; 32]>>);
 
-impl Look {
+impl FileDigests {
     /// Looks at `files`; blocks. Of what is no plain file, such as a pipe, nothing is read.
     #[must_use]
     pub fn at(files: impl IntoIterator<Item = PathBuf>) -> Self {
@@ -47,40 +47,40 @@ fn digest(path: &Path) -> io::Result<[u8; 32]> {
 }
 
 /// The files that are followed.
-pub(crate) struct FollowedFiles {
+pub(crate) struct FileWatcher {
     /// As they were when they were read for what is in force, or for what was refused last.
-    taken_up: Look,
+    loaded: FileDigests,
     /// What the last look found instead.
-    found: Option<Look>,
+    pending: Option<FileDigests>,
 }
 
-impl FollowedFiles {
+impl FileWatcher {
     /// Follows `paths`, some of which were looked at `before` they were read; the others are as they are now. Blocks.
-    pub(crate) fn new(before: &Look, paths: Vec<PathBuf>) -> Self {
-        let mut taken_up = Look::at(paths);
-        for (path, digest) in &mut taken_up.0 {
+    pub(crate) fn new(before: &FileDigests, paths: Vec<PathBuf>) -> Self {
+        let mut loaded = FileDigests::at(paths);
+        for (path, digest) in &mut loaded.0 {
             if let Some(seen) = before.0.get(path) {
                 *digest = *seen;
             }
         }
         Self {
-            taken_up,
-            found: None,
+            loaded,
+            pending: None,
         }
     }
 
     pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        self.taken_up.paths().cloned().collect()
+        self.loaded.paths().cloned().collect()
     }
 
     /// Whether what the files are `now` is to be taken up.
-    pub(crate) fn is_settled_change(&mut self, now: Look) -> bool {
-        if now == self.taken_up {
-            self.found = None;
+    pub(crate) fn is_settled_change(&mut self, current: FileDigests) -> bool {
+        if current == self.loaded {
+            self.pending = None;
             return false;
         }
-        let is_settled = self.found.as_ref() == Some(&now);
-        self.found = Some(now);
+        let is_settled = self.pending.as_ref() == Some(&current);
+        self.pending = Some(current);
         is_settled
     }
 }
@@ -102,9 +102,9 @@ mod tests {
 
         /// As the kubelet changes a mounted ConfigMap: a symlink to another folder takes the place of the former.
         fn swap(&self, link: &str, target: &str) {
-            let beside = self.path("next");
-            std::os::unix::fs::symlink(target, &beside).unwrap();
-            std::fs::rename(beside, self.path(link)).unwrap();
+            let temporary = self.path("next");
+            std::os::unix::fs::symlink(target, &temporary).unwrap();
+            std::fs::rename(temporary, self.path(link)).unwrap();
         }
     }
 
@@ -112,11 +112,11 @@ mod tests {
     fn a_change_is_taken_up_once_two_looks_have_found_the_same() {
         let folder = Folder(tempfile::tempdir().unwrap());
         folder.write("a", "one");
-        let before = Look::at([folder.path("a")]);
-        let mut files = FollowedFiles::new(&before, vec![folder.path("a"), folder.path("b")]);
+        let before = FileDigests::at([folder.path("a")]);
+        let mut files = FileWatcher::new(&before, vec![folder.path("a"), folder.path("b")]);
         let mut settled = || {
-            let now = Look::at(files.paths());
-            files.is_settled_change(now)
+            let current = FileDigests::at(files.paths());
+            files.is_settled_change(current)
         };
         assert_eq!([settled(), settled()], [false; 2]);
         folder.write("a", "tw");
@@ -142,7 +142,7 @@ mod tests {
         }
         folder.swap("..data", "v1");
         std::os::unix::fs::symlink("..data/weir.yaml", folder.path("weir.yaml")).unwrap();
-        let look = || Look::at([folder.path("weir.yaml")]);
+        let look = || FileDigests::at([folder.path("weir.yaml")]);
         let before = look();
         assert_eq!(look(), before);
         folder.swap("..data", "v2");
@@ -150,7 +150,7 @@ mod tests {
         let pipe = folder.path("pipe");
         let made = std::process::Command::new("mkfifo").arg(&pipe).status();
         assert!(made.unwrap().success());
-        let unread = Look(BTreeMap::from([(pipe.clone(), None)]));
-        assert_eq!(Look::at([pipe]), unread);
+        let unread = FileDigests(BTreeMap::from([(pipe.clone(), None)]));
+        assert_eq!(FileDigests::at([pipe]), unread);
     }
 }

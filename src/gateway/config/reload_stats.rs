@@ -10,37 +10,37 @@ use weir_telemetry::problem::Problem;
 
 /// The outcomes of reloads.
 #[derive(Default)]
-pub(crate) struct ReloadCounts {
+pub(crate) struct ReloadStats {
     pub(crate) applied: AtomicU64,
-    pub(crate) refused: AtomicU64,
+    pub(crate) rejected: AtomicU64,
     /// The first error of the last reload, if it failed.
-    pub(crate) refusal: ArcSwapOption<String>,
+    pub(crate) last_error: ArcSwapOption<String>,
     /// The time at which the active configuration was read, in Unix milliseconds.
-    since: AtomicU64,
+    loaded_at: AtomicU64,
     /// The problems of the active configuration.
     pub(crate) problems: ArcSwap<Vec<Problem>>,
 }
 
-impl ReloadCounts {
+impl ReloadStats {
     /// Records that the active configuration was read now.
-    pub(crate) fn note_read(&self) {
-        self.since.store(wall_clock().0, Relaxed);
+    pub(crate) fn record_load(&self) {
+        self.loaded_at.store(wall_clock().0, Relaxed);
     }
 
     /// Returns the time at which the active configuration was read.
-    pub(crate) fn since(&self) -> UnixMillis {
-        UnixMillis(self.since.load(Relaxed))
+    pub(crate) fn loaded_at(&self) -> UnixMillis {
+        UnixMillis(self.loaded_at.load(Relaxed))
     }
 
     /// Returns the first error of the last reload.
-    pub(crate) fn refusal(&self) -> Option<String> {
-        self.refusal.load().as_deref().cloned()
+    pub(crate) fn last_error(&self) -> Option<String> {
+        self.last_error.load().as_deref().cloned()
     }
 
     /// Returns the counts by their labels in metrics.
-    pub(crate) fn readings(&self) -> Vec<(&'static str, u64)> {
-        let counts = [("applied", &self.applied), ("refused", &self.refused)];
-        let readings = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
-        readings.to_vec()
+    pub(crate) fn by_outcome(&self) -> Vec<(&'static str, u64)> {
+        let counts = [("applied", &self.applied), ("refused", &self.rejected)];
+        let loaded = counts.map(|(outcome, count)| (outcome, count.load(Relaxed)));
+        loaded.to_vec()
     }
 }

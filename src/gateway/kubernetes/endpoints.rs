@@ -12,24 +12,24 @@ use weir_kubernetes::{Objects, endpoints_with};
 use weir_proxy::ServiceAddresses;
 
 /// The applied configurations whose targets are kept: the active one, and its predecessor for requests in flight.
-const APPLIED_KEPT: usize = 2;
+const APPLIED_RETAINED: usize = 2;
 
 type Targets = Arc<BTreeSet<String>>;
 
-pub(super) struct Addresses {
+pub(super) struct EndpointPublisher {
     published: watch::Sender<ServiceAddresses>,
-    in_use: Mutex<InUse>,
+    in_use: Mutex<TargetsInUse>,
 }
 
 /// The `service:` targets of the configurations in each stage.
 #[derive(Default)]
-struct InUse {
+struct TargetsInUse {
     translated: Targets,
     loading: Targets,
     applied: VecDeque<Targets>,
 }
 
-impl Addresses {
+impl EndpointPublisher {
     pub(super) fn new() -> Self {
         Self {
             published: watch::channel(ServiceAddresses::new()).0,
@@ -60,24 +60,24 @@ impl Addresses {
     }
 
     /// Notes a configuration that the next reload may load.
-    pub(super) fn note_translated(&self, config: &Config) {
+    pub(super) fn record_translated(&self, config: &Config) {
         self.in_use().translated = targets(config);
     }
 
     /// Notes the configuration that a reload has loaded.
-    pub(super) fn note_loading(&self, config: &Config) {
+    pub(super) fn record_loading(&self, config: &Config) {
         self.in_use().loading = targets(config);
     }
 
     /// Notes that the loaded configuration is now active.
-    pub(super) fn note_applied(&self) {
+    pub(super) fn record_applied(&self) {
         let mut in_use = self.in_use();
         let loaded = Arc::clone(&in_use.loading);
         in_use.applied.push_front(loaded);
-        in_use.applied.truncate(APPLIED_KEPT);
+        in_use.applied.truncate(APPLIED_RETAINED);
     }
 
-    fn in_use(&self) -> MutexGuard<'_, InUse> {
+    fn in_use(&self) -> MutexGuard<'_, TargetsInUse> {
         self.in_use.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -90,7 +90,7 @@ fn targets(config: &Config) -> Targets {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use weir_kubernetes::{ControllerOptions as Options, Kind, Name, answer};
+    use weir_kubernetes::{ControllerOptions as Options, Kind, Name, translate};
 
     use super::*;
 
@@ -119,13 +119,13 @@ mod tests {
         ] {
             objects.insert(kind, Name::new("shop", name), object.into());
         }
-        let config = answer(&objects, &Options::default()).configuration.unwrap();
+        let config = translate(&objects, &Options::default()).configuration.unwrap();
         (objects, config)
     }
 
     #[test]
     fn a_service_keeps_its_addresses_until_no_served_configuration_uses_it() {
-        let addresses = Addresses::new();
+        let addresses = EndpointPublisher::new();
         let has_blue = || {
             addresses
                 .subscribe()
@@ -142,11 +142,11 @@ mod tests {
         ] {
             let (objects, config) = cluster(service);
             addresses.publish(&objects);
-            addresses.note_translated(&config);
+            addresses.record_translated(&config);
             assert_eq!(has_blue(), expected, "{service}");
             if is_applied {
-                addresses.note_loading(&config);
-                addresses.note_applied();
+                addresses.record_loading(&config);
+                addresses.record_applied();
             }
         }
     }

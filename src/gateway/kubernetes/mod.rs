@@ -22,23 +22,23 @@ use tokio::sync::{Notify, watch};
 use weir_admin::metrics::Scrape;
 use weir_admin::views::rfc3339;
 use weir_config::{Config, ConfigErrors};
-use weir_controller::{Access, ApiserverMetrics, Handle, Pace, Writing, attend};
+use weir_controller::{ClientConfig, ApiserverMetrics, Handle, Timing, LeaderOptions, start_controller};
 use weir_core::SyncMode;
 use weir_core::decide::Limiter;
-use weir_kubernetes::{Answer, Objects, answer, references};
+use weir_kubernetes::{Translation, Objects, translate, references};
 use weir_proxy::{ReloadError, ServiceAddresses};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::problem::Problem;
 
-use crate::config::source::Load;
-use endpoints::Addresses;
+use crate::config::source::ConfigLoader;
+use endpoints::EndpointPublisher;
 use options::options;
-use reload_failures::Obstacles;
+use reload_failures::ReloadBlockers;
 
 /// What is known of the objects.
-pub(super) struct ClusterObjects {
+pub(super) struct KubernetesState {
     /// What they ask for; `None` before they were heard of.
-    asked: ArcSwapOption<Config>,
+    translated: ArcSwapOption<Config>,
     /// The active configuration of the node's own file, without the objects.
     file: ArcSwap<Config>,
     /// The file that the reload in progress uses, and whether it includes the objects.
@@ -46,25 +46,25 @@ pub(super) struct ClusterObjects {
     /// The settings that the ConfigMap of ingress-nginx had last.
     nginx_settings: ArcSwapOption<String>,
     changed: Notify,
-    addresses: Addresses,
-    obstacles: Obstacles,
+    endpoints: EndpointPublisher,
+    blockers: ReloadBlockers,
     /// What they ask for has been put in force once.
-    is_in_force: AtomicBool,
+    is_applied: AtomicBool,
 }
 
 /// The objects, and the thread that follows them.
-pub(super) struct Followed {
-    objects: Arc<ClusterObjects>,
+pub(super) struct KubernetesWatcher {
+    objects: Arc<KubernetesState>,
     handle: Handle,
 }
 
 /// What the admin API shows of the objects.
-pub(super) struct SeenObjects {
-    objects: Arc<ClusterObjects>,
+pub(super) struct KubernetesStatus {
+    objects: Arc<KubernetesState>,
     metrics: Arc<ApiserverMetrics>,
 }
 
-impl SeenObjects {
+impl KubernetesStatus {
     pub(super) fn add_metrics(&self, scrape: &mut Scrape<'_>) -> std::fmt::Result {
         scrape.add(ApiserverMetrics::METRICS, &self.metrics)
     }
@@ -87,165 +87,165 @@ impl SeenObjects {
         forbidden.into_iter().chain(unenforced)
     }
     /// Whether what they ask for is served.
-    pub(super) fn are_in_force(&self) -> bool {
-        self.objects.is_in_force.load(Ordering::Acquire)
+    pub(super) fn is_applied(&self) -> bool {
+        self.objects.is_applied.load(Ordering::Acquire)
     }
 }
 
-impl ClusterObjects {
+impl KubernetesState {
     /// Ends when they ask for something else than before.
     pub(super) async fn changed(&self) {
         self.changed.notified().await;
     }
 
     /// What `load` reads, and beside it what the objects ask for.
-    pub(super) fn beside(self: &Arc<Self>, load: &Load) -> Load {
+    pub(super) fn merged_loader(self: &Arc<Self>, load: &ConfigLoader) -> ConfigLoader {
         let (objects, load) = (Arc::clone(self), Arc::clone(load));
-        Arc::new(move || objects.combined(Arc::new(load()?)))
+        Arc::new(move || objects.merge_with(Arc::new(load()?)))
     }
 
     /// The file's active configuration, combined with the objects.
-    pub(super) fn beside_active_file(self: &Arc<Self>) -> Load {
+    pub(super) fn cached_file_loader(self: &Arc<Self>) -> ConfigLoader {
         let objects = Arc::clone(self);
-        Arc::new(move || objects.combined(objects.file.load_full()))
+        Arc::new(move || objects.merge_with(objects.file.load_full()))
     }
 
-    fn combined(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
-        let (config, asked) = (Config::clone(&file), self.asked.load_full());
-        self.loading.store(Some(Arc::new((file, asked.is_some()))));
-        let Some(asked) = asked else { return Ok(config) };
-        self.addresses.note_loading(&asked);
-        let mut asked = Config::clone(&asked);
+    fn merge_with(&self, file: Arc<Config>) -> Result<Config, ConfigErrors> {
+        let (config, translated) = (Config::clone(&file), self.translated.load_full());
+        self.loading.store(Some(Arc::new((file, translated.is_some()))));
+        let Some(translated) = translated else { return Ok(config) };
+        self.endpoints.record_loading(&translated);
+        let mut translated = Config::clone(&translated);
         // The load balancers of Gateways are configured like the one in front of the file's first listener.
         let has_proxy_protocol = config.listen.first().is_some_and(|first| first.proxy_protocol);
-        for listener in &mut asked.listen {
+        for listener in &mut translated.listen {
             listener.proxy_protocol = has_proxy_protocol;
         }
-        config.beside(asked)
+        config.merge(translated)
     }
 
     /// Notes that the configuration that was loaded last is now active.
-    pub(super) fn note_applied(&self) {
+    pub(super) fn record_applied(&self) {
         if let Some((file, has_objects)) = self.loading.swap(None).as_deref() {
             self.file.store(Arc::clone(file));
-            self.addresses.note_applied();
-            self.is_in_force.fetch_or(*has_objects, Ordering::Release);
+            self.endpoints.record_applied();
+            self.is_applied.fetch_or(*has_objects, Ordering::Release);
         }
     }
 
-    fn translate(&self, objects: &Objects, mut options: weir_kubernetes::ControllerOptions) -> Answer {
-        self.obstacles.put_into(&mut options);
+    fn translate(&self, objects: &Objects, mut options: weir_kubernetes::ControllerOptions) -> Translation {
+        self.blockers.apply_to(&mut options);
         options.last_nginx_settings = self.nginx_settings.load().as_deref().cloned();
-        let first = answer(objects, &options);
+        let first = translate(objects, &options);
         self.nginx_settings
             .store(first.nginx_settings.clone().map(Arc::new));
         if let Some(config) = &first.configuration {
-            options.conflicting_overrides = self.obstacles.conflicting_overrides(config);
+            options.conflicting_overrides = self.blockers.conflicting_overrides(config);
         }
         if options.conflicting_overrides.is_empty() {
             return first;
         }
         drop(first);
-        answer(objects, &options)
+        translate(objects, &options)
     }
 
-    fn take(&self, objects: &Objects, options: weir_kubernetes::ControllerOptions) -> Answer {
-        self.addresses.publish(objects);
+    fn reconcile(&self, objects: &Objects, options: weir_kubernetes::ControllerOptions) -> Translation {
+        self.endpoints.publish(objects);
         let mut answer = self.translate(objects, options);
         for note in &answer.notes {
             weir_telemetry::log::warn!("{note}");
         }
         // Nobody needs it beside the configuration that it becomes.
         if let Some(config) = answer.configuration.take()
-            && self.asked.load().as_deref() != Some(&config)
+            && self.translated.load().as_deref() != Some(&config)
         {
-            self.addresses.note_translated(&config);
+            self.endpoints.record_translated(&config);
             // Authentication services are only known from the translation.
-            self.addresses.publish(objects);
-            self.asked.store(Some(Arc::new(config)));
+            self.endpoints.publish(objects);
+            self.translated.store(Some(Arc::new(config)));
             self.changed.notify_one();
         }
         answer
     }
 }
 
-impl Followed {
+impl KubernetesWatcher {
     /// Begins to follow the objects of the cluster that this node is in, as `config` says.
     ///
     /// # Errors
     /// There is no way to its API server.
     pub(super) async fn start(config: &Config, limiter: Arc<Limiter>) -> anyhow::Result<Self> {
         let kubernetes = &config.kubernetes;
-        let access = Access::infer()
+        let access = ClientConfig::infer()
             .await
             .context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         let namespace = access.namespace().to_owned();
-        let objects = Arc::new(ClusterObjects {
-            asked: ArcSwapOption::empty(),
+        let objects = Arc::new(KubernetesState {
+            translated: ArcSwapOption::empty(),
             file: ArcSwap::from_pointee(config.clone()),
             loading: ArcSwapOption::empty(),
             nginx_settings: ArcSwapOption::empty(),
             changed: Notify::new(),
-            addresses: Addresses::new(),
-            obstacles: Obstacles::new(Arc::clone(&limiter)),
-            is_in_force: AtomicBool::new(false),
+            endpoints: EndpointPublisher::new(),
+            blockers: ReloadBlockers::new(Arc::clone(&limiter)),
+            is_applied: AtomicBool::new(false),
         });
         let initial = options(config, &namespace);
-        let follower = weir_controller::Options {
+        let settings = weir_controller::Options {
             access,
             namespace: namespace.clone(),
             namespaces: kubernetes.namespaces.clone(),
-            writing: kubernetes.writes.then(|| Writing {
+            leader: kubernetes.writes.then(|| LeaderOptions {
                 owner: format!("{}-peers", kubernetes.instance),
                 lease: kubernetes.instance.clone(),
-                node: config.node_id.to_string(),
+                identity: config.node_id.to_string(),
                 service_labels: initial.service_labels(),
             }),
-            copy: kubernetes.copy.clone(),
-            pace: Pace::default(),
+            cache_file: kubernetes.copy.clone(),
+            timing: Timing::default(),
         };
-        let known = Arc::clone(&objects);
+        let state = Arc::clone(&objects);
         let referenced = move |objects: &Objects| references(objects, &initial);
-        let handle = attend(follower, referenced, move |objects| {
-            let mut current = options(&known.file.load(), &namespace);
+        let handle = start_controller(settings, referenced, move |objects| {
+            let mut current = options(&state.file.load(), &namespace);
             current.now = rfc3339(wall_clock());
             // A mode that was set at run time restricts rules just like a configured one.
             if limiter.mode() == SyncMode::Bounded {
                 current.mode = SyncMode::Bounded.to_string();
             }
-            known.take(&objects, current)
+            state.reconcile(&objects, current)
         });
         let handle = handle.context("failed to start the Kubernetes controller (`kubernetes.enabled`)")?;
         Ok(Self { objects, handle })
     }
 
-    pub(super) fn objects(&self) -> Arc<ClusterObjects> {
+    pub(super) fn objects(&self) -> Arc<KubernetesState> {
         Arc::clone(&self.objects)
     }
 
     /// Where the pods are behind `service:` targets.
     pub(super) fn addresses(&self) -> watch::Receiver<ServiceAddresses> {
-        self.objects.addresses.subscribe()
+        self.objects.endpoints.subscribe()
     }
 
     /// What the admin API shows.
-    pub(super) fn seen(&self) -> SeenObjects {
-        SeenObjects {
+    pub(super) fn status(&self) -> KubernetesStatus {
+        KubernetesStatus {
             objects: Arc::clone(&self.objects),
             metrics: Arc::clone(self.handle.metrics()),
         }
     }
 
     /// Translates the objects again if that can avoid the `error` of a reload.
-    pub(super) fn note_refused(&self, error: &ReloadError) {
-        if self.objects.obstacles.note(error) {
+    pub(super) fn record_rejection(&self, error: &ReloadError) {
+        if self.objects.blockers.record(error) {
             self.handle.refresh();
         }
     }
 
     /// Translates the objects again if an obstacle is gone.
-    pub(super) fn recheck_obstacles(&self) {
-        if self.objects.obstacles.recheck() {
+    pub(super) fn recheck_blockers(&self) {
+        if self.objects.blockers.recheck() {
             self.handle.refresh();
         }
     }

@@ -8,9 +8,9 @@ use weir_config::request::path::EscapedSlashes;
 use weir_kubernetes::{Name, NginxConfigMap, ReservedNames};
 
 /// What the objects are read with. Gateways listen on the same addresses of the pod as the file's first listener.
-pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
-    let config = &whole.kubernetes;
-    let address = whole.listen.first().map(|listener| listener.address.ip());
+pub(crate) fn options(node: &Config, namespace: &str) -> weir_kubernetes::ControllerOptions {
+    let config = &node.kubernetes;
+    let address = node.listen.first().map(|listener| listener.address.ip());
     let service = &config.service;
     let mut spec = Map::new();
     spec.insert("type".to_owned(), json!(service.kind));
@@ -35,12 +35,12 @@ pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Contr
     weir_kubernetes::ControllerOptions {
         controller: config.controller.clone(),
         take_over: config.take_over.iter().cloned().collect(),
-        mode: whole.sync.mode.to_string(),
-        allows_long_windows: whole.bounded.allow_long_windows,
+        mode: node.sync.mode.to_string(),
+        allows_long_windows: node.bounded.allow_long_windows,
         namespace: namespace.to_owned(),
         instance: config.instance.clone(),
         allows_external_names: config.external_names,
-        passes_escaped_slashes: whole.routing.escaped_slashes == EscapedSlashes::Pass,
+        passes_escaped_slashes: node.routing.escaped_slashes == EscapedSlashes::Pass,
         nginx_config_map: named(&config.nginx_config_map)
             .map_or(NginxConfigMap::Standard, NginxConfigMap::Named),
         default_certificate: named(&config.default_certificate),
@@ -48,12 +48,12 @@ pub(crate) fn options(whole: &Config, namespace: &str) -> weir_kubernetes::Contr
         pod_labels: config.pod_labels.clone(),
         service_spec: spec,
         service_annotations: service.annotations.clone(),
-        gateway_keys: whole.tenancy.gateway_keys.clone(),
-        shared_hosts: whole.tenancy.shared_hosts.clone(),
-        has_exclusive_hosts: whole.tenancy.exclusive_hosts,
+        gateway_keys: node.tenancy.gateway_keys.clone(),
+        shared_hosts: node.tenancy.shared_hosts.clone(),
+        has_exclusive_hosts: node.tenancy.exclusive_hosts,
         address: address.unwrap_or(default.address),
-        reserved_names: reserved_names(whole),
-        reserved_ports: reserved_ports(whole),
+        reserved_names: reserved_names(node),
+        reserved_ports: reserved_ports(node),
         ..default
     }
 }

@@ -14,36 +14,36 @@ use weir_io::sockets;
 use weir_kubernetes::ControllerOptions as Options;
 use weir_proxy::{ReloadError, TlsError};
 
-pub(super) struct Obstacles {
+pub(super) struct ReloadBlockers {
     limiter: Arc<Limiter>,
-    known: Mutex<Known>,
+    state: Mutex<BlockerState>,
 }
 
 #[derive(Default)]
-struct Known {
+struct BlockerState {
     /// Addresses that could not be bound.
-    occupied: BTreeSet<SocketAddr>,
+    ports_in_use: BTreeSet<SocketAddr>,
     lacks_system_roots: bool,
     /// The runtime overrides that conflicted with their rules in the last translation.
     overrides: Vec<(String, Windows)>,
 }
 
-impl Obstacles {
+impl ReloadBlockers {
     pub(super) fn new(limiter: Arc<Limiter>) -> Self {
         Self {
             limiter,
-            known: Mutex::default(),
+            state: Mutex::default(),
         }
     }
 
     /// Records the cause of a refused reload. Returns whether a new translation can avoid it.
-    pub(super) fn note(&self, error: &ReloadError) -> bool {
+    pub(super) fn record(&self, error: &ReloadError) -> bool {
         match error {
             ReloadError::Listen { address, error } if error.kind() == std::io::ErrorKind::AddrInUse => {
-                self.known().occupied.insert(*address)
+                self.state().ports_in_use.insert(*address)
             }
             ReloadError::Tls(TlsError::NoSystemRoots) => {
-                !std::mem::replace(&mut self.known().lacks_system_roots, true)
+                !std::mem::replace(&mut self.state().lacks_system_roots, true)
             }
             // The override or the mode was set after the translation, which reads both.
             ReloadError::Live(_) | ReloadError::Mode(_) => true,
@@ -52,12 +52,12 @@ impl Obstacles {
     }
 
     /// Adds the causes of refused reloads to `options`.
-    pub(super) fn put_into(&self, options: &mut Options) {
-        let known = self.known();
+    pub(super) fn apply_to(&self, options: &mut Options) {
+        let state = self.state();
         options
             .reserved_ports
-            .extend(known.occupied.iter().map(SocketAddr::port));
-        options.has_system_roots = !known.lacks_system_roots;
+            .extend(state.ports_in_use.iter().map(SocketAddr::port));
+        options.has_system_roots = !state.lacks_system_roots;
     }
 
     /// Returns the rules of `config` whose runtime overrides conflict with them.
@@ -66,24 +66,24 @@ impl Obstacles {
         let mode = self.limiter.mode();
         overrides.retain(|one| {
             config
-                .objection_to_live(std::slice::from_ref(one), mode)
+                .override_conflict(std::slice::from_ref(one), mode)
                 .is_some()
         });
         let names = overrides.iter().map(|(name, _)| name.clone()).collect();
-        self.known().overrides = overrides;
+        self.state().overrides = overrides;
         names
     }
 
     /// Forgets the ports that are free again. Returns whether any port or conflicting override is gone.
     pub(super) fn recheck(&self) -> bool {
         let live = self.limiter.live_windows();
-        let mut known = self.known();
-        let before = known.occupied.len();
-        known.occupied.retain(|address| sockets::probe(*address).is_err());
-        known.occupied.len() < before || known.overrides.iter().any(|one| !live.contains(one))
+        let mut state = self.state();
+        let before = state.ports_in_use.len();
+        state.ports_in_use.retain(|address| sockets::probe(*address).is_err());
+        state.ports_in_use.len() < before || state.overrides.iter().any(|one| !live.contains(one))
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, BlockerState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

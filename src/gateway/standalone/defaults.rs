@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use weir_cluster::snapshot::Place;
+use weir_cluster::snapshot::SnapshotFile;
 use weir_config::Config;
 use weir_ratelimit_service::standalone::{Environment, Sockets};
 
-use super::peer_service::Search;
+use super::peer_service::PeerSearch;
 use super::pod::Pod;
 
 /// The longest cluster ID.
@@ -17,7 +17,7 @@ const ID_BYTES_MAX: usize = 64;
 /// The settings that the operator has given. The others are chosen automatically.
 #[derive(Debug, Default)]
 #[non_exhaustive]
-pub struct Placement {
+pub struct ExplicitSettings {
     /// `admin.listen` is set.
     pub keeps_admin: bool,
     /// `cluster.gossip` is set.
@@ -30,7 +30,7 @@ pub struct Placement {
     pub peer_service: Option<String>,
 }
 
-impl Placement {
+impl ExplicitSettings {
     /// Completes `config`, and returns the search for peers, unless seeds or a setting replace it.
     ///
     /// The original uses neither of Weir's ports, so a port that is taken is replaced by a free one.
@@ -40,12 +40,12 @@ impl Placement {
         environment: &Environment,
         sockets: &Sockets,
         pod: &Arc<Pod>,
-    ) -> Option<Search> {
+    ) -> Option<PeerSearch> {
         if !self.keeps_admin && weir_io::sockets::probe(config.admin.listen).is_err() {
             config.admin.listen.set_port(0);
         }
         if !self.keeps_gossip {
-            place_gossip(config, sockets.address().ip()).await;
+            choose_gossip_address(config, sockets.address().ip()).await;
         }
         let conventional = environment.service_name();
         let has_seeds = !config.cluster.seeds.is_empty() || !config.cluster.dns.is_empty();
@@ -54,16 +54,16 @@ impl Placement {
             .filter(|address| !address.ip().is_loopback());
         let search = match (self.peer_service.as_deref(), grpc) {
             (Some("off"), _) => None,
-            (Some(address), _) => Some(Search::at(address.to_owned())),
+            (Some(address), _) => Some(PeerSearch::fixed(address.to_owned())),
             (None, _) if has_seeds => None,
-            (None, Some(grpc)) => Some(Search::automatic(pod, conventional, grpc.port()).await),
+            (None, Some(grpc)) => Some(PeerSearch::automatic(pod, conventional, grpc.port()).await),
             // No Service leads to a loopback address or a Unix socket.
-            (None, None) => Some(Search::default()),
+            (None, None) => Some(PeerSearch::default()),
         };
         if !self.keeps_cluster_id {
             // A snapshot loads only under the cluster ID that wrote it.
-            let workload = search.as_ref().and_then(Search::unconventional_workload);
-            let workload = workload.filter(|_| Place::of(config).is_none());
+            let workload = search.as_ref().and_then(PeerSearch::unconventional_workload);
+            let workload = workload.filter(|_| SnapshotFile::from_config(config).is_none());
             config.cluster.id = cluster_id(pod, workload.unwrap_or(conventional));
         }
         search
@@ -84,7 +84,7 @@ pub(super) fn read_pod() -> Pod {
 }
 
 /// Gossips on the same interfaces as the service listens on.
-async fn place_gossip(config: &mut Config, ip: IpAddr) {
+async fn choose_gossip_address(config: &mut Config, ip: IpAddr) {
     config.cluster.gossip.set_ip(ip);
     if UdpSocket::bind(config.cluster.gossip).is_err() {
         config.cluster.gossip.set_port(0);
@@ -92,20 +92,20 @@ async fn place_gossip(config: &mut Config, ip: IpAddr) {
     if !ip.is_unspecified() || config.cluster.advertise.is_some() {
         return;
     }
-    let mut own = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
-    if own.is_none() {
+    let mut local = std::env::var("POD_IP").ok().and_then(|text| text.parse().ok());
+    if local.is_none() {
         // The port only selects a route, and cannot be 0.
         let mut probe = config.clone();
         probe.cluster.gossip.set_port(1);
-        own = weir_cluster::find_advertise(&probe)
+        local = weir_cluster::advertise_address(&probe)
             .await
             .map(|address| address.ip());
     }
-    let own: IpAddr = own.unwrap_or(Ipv4Addr::LOCALHOST.into());
-    if own.is_ipv4() {
+    let local: IpAddr = local.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    if local.is_ipv4() {
         config.cluster.gossip.set_ip(Ipv4Addr::UNSPECIFIED.into());
     }
-    config.cluster.advertise = Some(SocketAddr::new(own, config.cluster.gossip.port()));
+    config.cluster.advertise = Some(SocketAddr::new(local, config.cluster.gossip.port()));
 }
 
 /// Includes the Kubernetes namespace. Pod addresses are reused, and different deployments must not merge.

@@ -11,15 +11,15 @@ use weir_cluster::ClusterHandle;
 use weir_ratelimit_service::standalone::{PeerList, Problem, Standalone};
 use weir_telemetry::problem::Problem::PeerServiceNotFound;
 
-use super::peer_service::{self, Search};
+use super::peer_service::{self, PeerSearch};
 
 /// Calls before the start. While the image is first rolled out, most of them reach the old container.
-const FIRST_CALLS: usize = 16;
+const INITIAL_CALLS: usize = 16;
 /// Calls of each later round. They merge replicas that started at the same time.
-const CALLS: usize = 4;
+const CALLS_PER_ROUND: usize = 4;
 /// Replicas that start together enter the Service at different times, so the first minute has frequent rounds.
-const EARLY: (usize, Duration) = (120, Duration::from_millis(500));
-const INTERVAL: Duration = Duration::from_secs(5);
+const EARLY_ROUNDS: (usize, Duration) = (120, Duration::from_millis(500));
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// A replica with another key stays reported for this many rounds, because not every round reaches it.
 const MISMATCH_ROUNDS: u32 = 6;
 /// A replica that answers discovery for this long without becoming a peer is reported. Exceeds the default drain delay.
@@ -28,13 +28,13 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 const NOT_FOUND_AFTER: Duration = Duration::from_secs(20);
 
 /// Returns the replicas behind the first candidate that leads to this deployment.
-pub(super) async fn first_seeds(service: &Arc<Standalone>, search: Option<&Search>) -> Vec<SocketAddr> {
+pub(super) async fn initial_seeds(service: &Arc<Standalone>, search: Option<&PeerSearch>) -> Vec<SocketAddr> {
     let Some(search) = search else {
         return Vec::new();
     };
-    let mut calls = peer_service::call(service, search.candidates(), FIRST_CALLS);
+    let mut calls = peer_service::call_candidates(service, search.candidates(), INITIAL_CALLS);
     while let Some(Ok((candidate, replies))) = calls.join_next().await {
-        if search.verifies(&candidate, &replies, None) {
+        if search.accepts(&candidate, &replies, None) {
             return addresses(&replies);
         }
     }
@@ -43,10 +43,10 @@ pub(super) async fn first_seeds(service: &Arc<Standalone>, search: Option<&Searc
 
 /// The Services that lead to this deployment.
 struct PeerServices {
-    search: Search,
+    search: PeerSearch,
     verified: Vec<String>,
     /// The time of their last reply, or of the start.
-    answered_at: Instant,
+    last_reply_at: Instant,
 }
 
 #[expect(
@@ -54,26 +54,26 @@ struct PeerServices {
     reason = "a shell: silence is measured by the real clock"
 )]
 impl PeerServices {
-    fn new(search: Search) -> Self {
+    fn new(search: PeerSearch) -> Self {
         Self {
             search,
             verified: Vec::new(),
-            answered_at: Instant::now(),
+            last_reply_at: Instant::now(),
         }
     }
 
     /// Returns the replies of one round. Searches while there is no Service, and reports if that lasts.
-    async fn call(&mut self, service: &Arc<Standalone>, cluster: &ClusterHandle) -> Vec<PeerList> {
-        let own = cluster.gossip_address();
+    async fn poll(&mut self, service: &Arc<Standalone>, cluster: &ClusterHandle) -> Vec<PeerList> {
+        let local = cluster.gossip_address();
         let candidates = match self.verified.is_empty() {
-            true => self.search.all_candidates(own.ip()).await,
+            true => self.search.all_candidates(local.ip()).await,
             false => self.verified.clone(),
         };
         let mut accepted = Vec::new();
-        for (candidate, replies) in peer_service::call(service, &candidates, CALLS).join_all().await {
+        for (candidate, replies) in peer_service::call_candidates(service, &candidates, CALLS_PER_ROUND).join_all().await {
             if self.verified.contains(&candidate) {
                 accepted.extend(replies);
-            } else if self.search.verifies(&candidate, &replies, Some(own)) {
+            } else if self.search.accepts(&candidate, &replies, Some(local)) {
                 weir_telemetry::log::info!(service = candidate, "found the peer service");
                 self.verified.push(candidate);
                 accepted.extend(replies);
@@ -81,9 +81,9 @@ impl PeerServices {
         }
         let now = Instant::now();
         if !accepted.is_empty() {
-            self.answered_at = now;
+            self.last_reply_at = now;
         }
-        let is_silent = now - self.answered_at >= NOT_FOUND_AFTER;
+        let is_silent = now - self.last_reply_at >= NOT_FOUND_AFTER;
         if is_silent {
             self.verified.clear();
         }
@@ -103,37 +103,37 @@ impl PeerServices {
     }
 }
 
-pub(super) async fn follow(
+pub(super) async fn update_seeds(
     service: Arc<Standalone>,
     cluster: Arc<ClusterHandle>,
-    search: Search,
+    search: PeerSearch,
     seeds: watch::Sender<Vec<SocketAddr>>,
 ) {
     let mut services = PeerServices::new(search);
-    let (mut rounds_to_report, mut apart) = (0, Duration::ZERO);
-    for pause in std::iter::repeat_n(EARLY.1, EARLY.0).chain(std::iter::repeat(INTERVAL)) {
+    let (mut rounds_to_report, mut unreachable_for) = (0, Duration::ZERO);
+    for pause in std::iter::repeat_n(EARLY_ROUNDS.1, EARLY_ROUNDS.0).chain(std::iter::repeat(ROUND_INTERVAL)) {
         tokio::time::sleep(pause).await;
-        let replies = services.call(&service, &cluster).await;
+        let replies = services.poll(&service, &cluster).await;
         let name = services.verified.join(", ");
         let found = addresses(&replies);
         seeds.send_if_modified(|seeds| std::mem::replace(seeds, found) != *seeds);
         // During a key rotation, live peers can encrypt with different keys.
-        let (own, live) = (fingerprint(&cluster), live_peers(&cluster));
+        let (local, live) = (fingerprint(&cluster), live_peers(&cluster));
         let is_non_member = |reply: &&PeerList| {
             let address = reply.addresses().next();
             address.is_some_and(|address| !live.contains(&address) && address != cluster.gossip_address())
         };
         let non_members = || replies.iter().filter(is_non_member);
-        apart = if non_members().any(|reply| reply.fingerprint == own) {
-            (apart + pause).min(UNREACHABLE_AFTER)
+        unreachable_for = if non_members().any(|reply| reply.fingerprint == local) {
+            (unreachable_for + pause).min(UNREACHABLE_AFTER)
         } else {
-            apart.saturating_sub(pause)
+            unreachable_for.saturating_sub(pause)
         };
-        if apart == UNREACHABLE_AFTER || apart.is_zero() {
-            let detail = (!apart.is_zero()).then(|| format!("found through {name}"));
+        if unreachable_for == UNREACHABLE_AFTER || unreachable_for.is_zero() {
+            let detail = (!unreachable_for.is_zero()).then(|| format!("found through {name}"));
             service.problems.set(Problem::PeerUnreachable, detail);
         }
-        match non_members().find(|reply| reply.fingerprint != own) {
+        match non_members().find(|reply| reply.fingerprint != local) {
             Some(_) => {
                 rounds_to_report = MISMATCH_ROUNDS;
                 service

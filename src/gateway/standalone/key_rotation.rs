@@ -13,9 +13,9 @@ const OVERLAP: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The keys in use, oldest first, each with the time at which it was first seen. Pure.
-struct Rotation(Vec<(GossipKey, Duration)>);
+struct KeyRotation(Vec<(GossipKey, Duration)>);
 
-impl Rotation {
+impl KeyRotation {
     /// Takes the current `key`, and returns the keyring at `now`.
     fn update(&mut self, key: GossipKey, now: Duration) -> Vec<GossipKey> {
         match self.0.iter().position(|(known, _)| *known == key) {
@@ -36,9 +36,9 @@ impl Rotation {
 }
 
 #[expect(clippy::disallowed_methods, reason = "a shell: keys age by the real clock")]
-pub(super) async fn follow(service: Arc<Standalone>, cluster: Arc<ClusterHandle>, first: GossipKey) {
+pub(super) async fn rotate_keys(service: Arc<Standalone>, cluster: Arc<ClusterHandle>, first: GossipKey) {
     let started = tokio::time::Instant::now();
-    let (mut rotation, mut active) = (Rotation(vec![(first.clone(), Duration::ZERO)]), vec![first]);
+    let (mut rotation, mut active) = (KeyRotation(vec![(first.clone(), Duration::ZERO)]), vec![first]);
     while let Some(secret) = service.tls_secret() {
         let keys = rotation.update(GossipKey::derive(&secret), started.elapsed());
         if keys != active {
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn a_new_key_decrypts_at_once_encrypts_after_the_overlap_and_then_stands_alone() {
         let key = |name: u8| GossipKey::derive(&[name]);
-        let mut rotation = Rotation(vec![(key(b'a'), Duration::ZERO)]);
+        let mut rotation = KeyRotation(vec![(key(b'a'), Duration::ZERO)]);
         for (second, current, expected) in [
             (5, b'a', "a"),
             (10, b'b', "ab"),

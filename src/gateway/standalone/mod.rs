@@ -26,14 +26,14 @@ use tokio::task::JoinSet;
 use weir_admin::Node as _;
 use weir_cluster::crypto::keyring::GossipKey;
 use weir_config::Config;
-use weir_ratelimit_service::standalone::{Problem, Sockets, Standalone, Update};
+use weir_ratelimit_service::standalone::{Problem, Sockets, Standalone, ConfigUpdate};
 use weir_telemetry::problem::Urgency;
 
-use crate::config::source::Load;
-use crate::lifecycle::{Attachment, Ending, Gateway};
-use crate::signals::{Hangups, StopSignals};
+use crate::config::source::ConfigLoader;
+use crate::lifecycle::{StandaloneParts, ShutdownOutcome, Gateway};
+use crate::signals::{ControlSignals, StopSignals};
 
-pub use defaults::Placement;
+pub use defaults::ExplicitSettings;
 
 /// How long `FORCE_START_WITHOUT_INITIAL_CONFIG` still waits for the configuration. Calls fail without one, so a
 /// replica that started at once would let requests through during every rollout.
@@ -43,13 +43,13 @@ const FORCED_START_WAIT: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// An address cannot be bound, or a part of the node died.
-pub fn run_ratelimit(service: Standalone, config: Config, placement: &Placement) -> anyhow::Result<Ending> {
+pub fn run_ratelimit(service: Standalone, config: Config, explicit: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
     // Files are polled and there is no access log, so these signals have nothing to do, but they must not end the process.
-    let _hangups = Hangups::heeded().context("failed to install signal handlers")?;
-    crate::lifecycle::block_on(run(Arc::new(service), config, placement))
+    let _hangups = ControlSignals::heeded().context("failed to install signal handlers")?;
+    crate::lifecycle::block_on(run(Arc::new(service), config, explicit))
 }
 
-async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement) -> anyhow::Result<Ending> {
+async fn run(service: Arc<Standalone>, mut config: Config, explicit: &ExplicitSettings) -> anyhow::Result<ShutdownOutcome> {
     let mut signals = StopSignals::install()?;
     let _ = weir_io::sockets::raise_descriptor_limit();
     let mut tasks = JoinSet::new();
@@ -59,7 +59,7 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     let first = tokio::select! {
         first = updates.recv() => first,
         () = tokio::time::sleep(FORCED_START_WAIT), if service.environment.force_start => None,
-        _ = signals.next() => return Ok(Ending::Drained),
+        _ = signals.next() => return Ok(ShutdownOutcome::Drained),
     };
     let first = first.map(|update| service.stage(update));
     let unconfigured = |why: String| service.problems.set(Problem::NoConfiguration, Some(why));
@@ -71,12 +71,12 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
 
     let sockets = Sockets::bind(&service.environment, config.proxy.workers)?;
     let pod = Arc::new(defaults::read_pod());
-    let search = placement
+    let search = explicit
         .apply(&mut config, &service.environment, &sockets, &pod)
         .await;
-    let derived_key = choose_key(&service, &mut config, placement)?;
-    let seeds = watch::Sender::new(discovery::first_seeds(&service, search.as_ref()).await);
-    let attachment = Attachment {
+    let derived_key = choose_key(&service, &mut config, explicit)?;
+    let seeds = watch::Sender::new(discovery::initial_seeds(&service, search.as_ref()).await);
+    let attachment = StandaloneParts {
         service: Arc::clone(&service),
         address: sockets.address(),
         seeds: seeds.subscribe(),
@@ -88,10 +88,10 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     let cluster = Arc::clone(&gateway.cluster);
     if let Some(search) = search {
         let cluster = Arc::clone(&cluster);
-        tasks.spawn(discovery::follow(Arc::clone(&service), cluster, search, seeds));
+        tasks.spawn(discovery::update_seeds(Arc::clone(&service), cluster, search, seeds));
     }
     if let Some(key) = derived_key {
-        tasks.spawn(key_rotation::follow(
+        tasks.spawn(key_rotation::rotate_keys(
             Arc::clone(&service),
             Arc::clone(&cluster),
             key,
@@ -103,21 +103,21 @@ async fn run(service: Arc<Standalone>, mut config: Config, placement: &Placement
     let stop = tokio::select! {
         stop = signals.next() => stop,
         error = cluster.failed() => return Err(error.into()),
-        never = gateway.follow_updates(&service, &config, &mut updates) => match never {},
+        never = gateway.apply_updates(&service, &config, &mut updates) => match never {},
     };
-    let ending = gateway.shut_down(stop, signals).await;
+    let outcome = gateway.shut_down(stop, signals).await;
     drop(stopped);
-    if ending == Ending::Drained {
+    if outcome == ShutdownOutcome::Drained {
         statistics.await?;
     }
-    Ok(ending)
+    Ok(outcome)
 }
 
 /// Derives the gossip key from the TLS key unless one is configured, and returns the derived key.
 fn choose_key(
     service: &Standalone,
     config: &mut Config,
-    placement: &Placement,
+    explicit: &ExplicitSettings,
 ) -> anyhow::Result<Option<GossipKey>> {
     let cluster = &mut config.cluster;
     if cluster.key.is_some() || cluster.key_file.is_some() {
@@ -125,7 +125,7 @@ fn choose_key(
     }
     let key = service.tls_secret().map(|secret| GossipKey::derive(&secret));
     cluster.key = key.as_ref().map(GossipKey::to_base64);
-    if key.is_none() && !placement.accepts_unencrypted {
+    if key.is_none() && !explicit.accepts_unencrypted {
         anyhow::ensure!(
             cluster.insecure_gossip,
             "unencrypted gossip is disallowed, but there is no key: set WEIR_GOSSIP_KEY"
@@ -152,13 +152,13 @@ impl Gateway {
             "weir: node {node} listening on {sockets}, admin http://{}, gossip {}\n",
             addresses.admin, addresses.gossip
         );
-        let (limiter, on_due) = (Arc::clone(self.node.limiter()), Arc::clone(self.node.on_due()));
-        let node = Arc::clone(&self.observed);
+        let (limiter, on_urgent) = (Arc::clone(self.node.limiter()), Arc::clone(self.node.gossip_waker()));
+        let node = Arc::clone(&self.parts);
         let running = service.listen(
             sockets,
             &config,
             limiter,
-            on_due,
+            on_urgent,
             Arc::new(Replica { node, workload }),
         );
         self.ratelimit = Some(running.context("failed to start the rate limit service")?);
@@ -166,21 +166,21 @@ impl Gateway {
     }
 
     /// Reloads the node with `config` and the rules of each update.
-    async fn follow_updates(
+    async fn apply_updates(
         &mut self,
         service: &Standalone,
         config: &Config,
-        updates: &mut mpsc::Receiver<Update>,
+        updates: &mut mpsc::Receiver<ConfigUpdate>,
     ) -> Infallible {
         while let Some(update) = updates.recv().await {
             let (rules, config) = (service.stage(update), config.clone());
-            let load: Load = Arc::new(move || {
+            let load: ConfigLoader = Arc::new(move || {
                 let mut config = config.clone();
                 config.limits.rules = rules.clone()?.into_iter().map(Into::into).collect();
                 Ok(config)
             });
             self.reload(&load).await;
-            tokio::time::sleep(super::reload::PAUSE).await;
+            tokio::time::sleep(super::reload::RELOAD_PAUSE).await;
         }
         std::future::pending().await
     }
@@ -188,7 +188,7 @@ impl Gateway {
 
 /// The node, as the service sees it.
 struct Replica {
-    node: Arc<crate::admin::node::Observed>,
+    node: Arc<crate::admin::node::NodeParts>,
     workload: String,
 }
 

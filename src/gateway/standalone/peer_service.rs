@@ -19,7 +19,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The places to look for peers. The default has none.
 #[derive(Debug, Default)]
-pub(super) struct Search {
+pub(super) struct PeerSearch {
     /// Each is `HOST:PORT`.
     candidates: Vec<String>,
     /// The candidates need no verification.
@@ -32,9 +32,9 @@ pub(super) struct Search {
     pod: Option<(Arc<Pod>, u16)>,
 }
 
-impl Search {
+impl PeerSearch {
     /// Uses `address` and no other.
-    pub(super) fn at(address: String) -> Self {
+    pub(super) fn fixed(address: String) -> Self {
         Self {
             candidates: vec![address],
             is_verified: true,
@@ -45,7 +45,7 @@ impl Search {
     /// Searches among `conventional` and the Services that `pod` suggests.
     pub(super) async fn automatic(pod: &Arc<Pod>, conventional: &str, grpc_port: u16) -> Self {
         let exists = async |name: &str| {
-            pod.address(name, grpc_port).is_some() && (pod.is_linked(name) || !resolve(name).await.is_empty())
+            pod.address(name, grpc_port).is_some() && (pod.has_service_link(name) || !resolve(name).await.is_empty())
         };
         let may_be_conventional = match pod.workload.as_deref() {
             Some(workload) => {
@@ -53,7 +53,7 @@ impl Search {
             }
             // Compose and headless Services list this replica's address before it answers.
             None if resolve(conventional).await.into_iter().any(is_local) => {
-                return Self::at(format!("{conventional}:{grpc_port}"));
+                return Self::fixed(format!("{conventional}:{grpc_port}"));
             }
             None => false,
         };
@@ -78,12 +78,12 @@ impl Search {
     }
 
     /// Returns the candidates, and the Services that cluster DNS lists for `own`. It lists only ready pods.
-    pub(super) async fn all_candidates(&self, own: IpAddr) -> Vec<String> {
+    pub(super) async fn all_candidates(&self, local: IpAddr) -> Vec<String> {
         let mut candidates = self.candidates.clone();
         if let Some((pod, grpc_port)) = self.pod.as_ref().filter(|(pod, _)| pod.namespace.is_some()) {
             let resolver = NameServers::new(&[], None).resolver();
-            if let Ok(Ok(names)) = timeout(LOOKUP_TIMEOUT, look_up_names(&resolver, own)).await {
-                candidates.extend(pod.selecting(&names, *grpc_port));
+            if let Ok(Ok(names)) = timeout(LOOKUP_TIMEOUT, look_up_names(&resolver, local)).await {
+                candidates.extend(pod.services_in(&names, *grpc_port));
             }
         }
         candidates.sort_unstable();
@@ -92,21 +92,21 @@ impl Search {
     }
 
     /// Returns whether `replies` show that `candidate` leads to this deployment. `own` is this replica's gossip address.
-    pub(super) fn verifies(&self, candidate: &str, replies: &[PeerList], own: Option<SocketAddr>) -> bool {
+    pub(super) fn accepts(&self, candidate: &str, replies: &[PeerList], local: Option<SocketAddr>) -> bool {
         let workload = self.pod.as_ref().map(|(pod, _)| pod.workload_id());
         let is_related = |reply: &PeerList| match reply.workload() {
             "" => self.conventional.as_deref() == Some(candidate),
             other => workload.as_deref() == Some(other),
         };
-        let is_own = |reply: &PeerList| own.is_some() && reply.addresses().next() == own;
+        let is_self = |reply: &PeerList| local.is_some() && reply.addresses().next() == local;
         replies
             .iter()
-            .any(|reply| self.is_verified || is_own(reply) || is_related(reply))
+            .any(|reply| self.is_verified || is_self(reply) || is_related(reply))
     }
 }
 
 /// Starts `calls` discovery calls to each of `candidates`.
-pub(super) fn call(
+pub(super) fn call_candidates(
     service: &Arc<Standalone>,
     candidates: &[String],
     calls: usize,
@@ -139,8 +139,8 @@ mod tests {
 
     const BOTH: [(&str, &str, u16); 2] = [("ratelimit", "grpc", 8081), ("local", "grpc", 8081)];
 
-    async fn search(pod_name: &str, services: &[(&str, &str, u16)]) -> Search {
-        Search::automatic(&Arc::new(pod(pod_name, services)), "ratelimit", 8081).await
+    async fn search(pod_name: &str, services: &[(&str, &str, u16)]) -> PeerSearch {
+        PeerSearch::automatic(&Arc::new(pod(pod_name, services)), "ratelimit", 8081).await
     }
 
     fn reply(address: &str, workload: &str) -> PeerList {
@@ -150,17 +150,17 @@ mod tests {
 
     #[tokio::test]
     async fn a_service_is_accepted_only_if_it_leads_to_this_replica_or_its_workload() {
-        let (search, own) = (search("local-0", &BOTH).await, "10.0.0.1:7946");
+        let (search, local) = (search("local-0", &BOTH).await, "10.0.0.1:7946");
         assert_eq!(search.unconventional_workload(), Some("local"));
-        let verifies = |replies: &[PeerList]| search.verifies("ratelimit:8081", replies, own.parse().ok());
+        let accepts = |replies: &[PeerList]| search.accepts("ratelimit:8081", replies, local.parse().ok());
         for workload in ["ratelimit.edge", "local.other", ""] {
             let other = reply("10.0.0.2:7946", workload);
-            assert!(!verifies(std::slice::from_ref(&other)), "{workload}");
-            assert!(verifies(&[other.clone(), reply(own, "")]));
-            assert!(verifies(&[other, reply("10.0.0.3:7946", "local.edge")]));
+            assert!(!accepts(std::slice::from_ref(&other)), "{workload}");
+            assert!(accepts(&[other.clone(), reply(local, "")]));
+            assert!(accepts(&[other, reply("10.0.0.3:7946", "local.edge")]));
         }
-        let given = Search::at("any:1".to_owned());
-        assert!(given.verifies("any:1", &[reply(own, "")], None) && !given.verifies("any:1", &[], None));
+        let given = PeerSearch::fixed("any:1".to_owned());
+        assert!(given.accepts("any:1", &[reply(local, "")], None) && !given.accepts("any:1", &[], None));
     }
 
     #[tokio::test]
@@ -174,8 +174,8 @@ mod tests {
             let search = search(pod_name, &services).await;
             // Both keep the cluster ID, so that they can join those replicas.
             assert_eq!(search.unconventional_workload(), None);
-            assert_eq!(search.verifies("ratelimit:8081", &previous, None), is_accepted);
-            assert!(!search.verifies("limiter:8081", &previous, None));
+            assert_eq!(search.accepts("ratelimit:8081", &previous, None), is_accepted);
+            assert!(!search.accepts("limiter:8081", &previous, None));
         }
     }
 }

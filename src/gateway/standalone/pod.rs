@@ -80,7 +80,7 @@ impl Pod {
     }
 
     /// Returns the `HOST:PORT` of each Service in `names`, the reverse DNS names of this pod's address.
-    pub(super) fn selecting(&self, names: &[String], grpc_port: u16) -> Vec<String> {
+    pub(super) fn services_in(&self, names: &[String], grpc_port: u16) -> Vec<String> {
         let service = |name: &String| match name.split('.').collect::<Vec<_>>()[..] {
             [_endpoint, service, namespace, "svc", ..] if Some(namespace) == self.namespace.as_deref() => {
                 self.address(service, grpc_port)
@@ -91,7 +91,7 @@ impl Pod {
     }
 
     /// Returns whether the environment lists `service`.
-    pub(super) fn is_linked(&self, service: &str) -> bool {
+    pub(super) fn has_service_link(&self, service: &str) -> bool {
         let variable = format!("{}_SERVICE_HOST", link_prefix(service));
         self.variables.contains_key(&variable)
     }
@@ -102,7 +102,7 @@ impl Pod {
         let has_port = self
             .variables
             .contains_key(&format!("{prefix}_PORT_{grpc_port}_TCP"));
-        if has_port || !self.is_linked(service) {
+        if has_port || !self.has_service_link(service) {
             return Some(format!("{service}:{grpc_port}"));
         }
         // The `grpc` port of any other Service may belong to an application, of which this container is a sidecar.
@@ -210,6 +210,6 @@ pub(super) mod tests {
             "ip-10-244-1-5.ec2.internal.",
         ];
         let pod = pod("rls-0", &[("metrics", "http", 9090)]);
-        assert_eq!(pod.selecting(&names.map(str::to_owned), 8081), ["quota:8081"]);
+        assert_eq!(pod.services_in(&names.map(str::to_owned), 8081), ["quota:8081"]);
     }
 }

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use weir_admin::metrics::Metrics;
 use weir_controller::ApiserverMetrics;
-use weir_node::{CapacityReading, LeaseReading, Monitor};
+use weir_node::{CapacityStats, LeaseStats, Monitor};
 use weir_proxy::ProxyMetrics;
 use weir_ratelimit_service::RatelimitMetrics;
 use weir_telemetry::metrics::{Metric, MetricKind};
 
-use crate::admin::limit_metrics::Standing;
+use crate::admin::limit_metrics::LimitStats;
 use crate::admin::occupancy_metrics::Occupancy;
 
 const FILE: &str = "docs/metrics.md";
@@ -17,7 +17,7 @@ const BEGIN: &str = "<!-- metrics -->\n";
 const END: &str = "<!-- end -->";
 
 /// Set by `scripts/reference`.
-const WRITE: &str = "WEIR_WRITE_REFERENCE";
+const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
 
 #[test]
 fn the_page_lists_every_metric_as_it_is_exposed() {
@@ -25,7 +25,7 @@ fn the_page_lists_every_metric_as_it_is_exposed() {
     let (before, rest) = page.split_once(BEGIN).expect("a mark before the table");
     let (_, after) = rest.split_once(END).expect("a mark behind the table");
     let renewed = format!("{before}{BEGIN}{}{END}{after}", table());
-    if std::env::var_os(WRITE).is_some() {
+    if std::env::var_os(WRITE_VARIABLE).is_some() {
         std::fs::write(path(), renewed).unwrap();
     } else {
         assert!(
@@ -36,7 +36,7 @@ fn the_page_lists_every_metric_as_it_is_exposed() {
 }
 
 /// Of the metrics in the text of a scrape, those that the page lacks.
-pub(super) fn missing_of(scrape: &str) -> Vec<&str> {
+pub(super) fn undocumented_metrics(scrape: &str) -> Vec<&str> {
     let page = read();
     let types = scrape.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let names = types.filter_map(|line| line.split(' ').next());
@@ -50,10 +50,10 @@ fn table() -> String {
     let mut rows = vec!["| Metric | Type | Labels | Description |\n|---|---|---|---|\n".to_owned()];
     rows.extend(Metrics::TABLES.into_iter().flatten().map(row));
     rows.extend(Monitor::METRICS.iter().map(row));
-    rows.extend(Standing::METRICS.iter().map(row));
-    rows.extend(LeaseReading::METRICS.iter().map(row));
+    rows.extend(LimitStats::METRICS.iter().map(row));
+    rows.extend(LeaseStats::METRICS.iter().map(row));
     rows.extend(Occupancy::METRICS.iter().map(row));
-    rows.extend(CapacityReading::METRICS.iter().map(row));
+    rows.extend(CapacityStats::METRICS.iter().map(row));
     rows.extend(ProxyMetrics::METRICS.iter().map(row));
     rows.extend(RatelimitMetrics::METRICS.iter().map(row));
     rows.extend(ApiserverMetrics::METRICS.iter().map(row));

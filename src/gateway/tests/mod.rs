@@ -20,7 +20,7 @@ use tokio::sync::Notify;
 use weir_admin::views::{LimitsView, NodeState, PeersView, RosterView};
 use weir_auth::Consumer;
 use weir_client::http::{Client, request};
-use weir_config::{Config, Layer, Origin, Surroundings};
+use weir_config::{Config, Layer, Origin, HostInfo};
 
 use super::*;
 
@@ -61,7 +61,7 @@ fn config(node: &str, upstream: SocketAddr, more: &[&str]) -> Config {
     if let Some(limit) = limit {
         layer.set_rule((flag("--limit"), &[limit]), by);
     }
-    Config::resolve(layer, &Surroundings::default()).unwrap()
+    Config::resolve(layer, &HostInfo::default()).unwrap()
 }
 
 /// An upstream that counts its requests, and answers each once `gate` lets it.
@@ -122,14 +122,14 @@ async fn json<T: serde::de::DeserializeOwned>(address: SocketAddr, path: &str) -
 }
 
 /// Looks again and again until `holds`.
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
-        while !holds().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     let outcome = tokio::time::timeout(DEADLINE, polling).await;
-    assert!(outcome.is_ok(), "not after {DEADLINE:?}: {what}");
+    assert!(outcome.is_ok(), "not after {DEADLINE:?}: {description}");
 }
 
 async fn start_pair(upstream: SocketAddr, limit: &str) -> (Gateway, Gateway) {
@@ -207,7 +207,7 @@ fn two_gateways_keep_one_limit_and_show_how_it_was_used() {
         ] {
             assert!(text.lines().any(|other| other == line), "no `{line}` in\n{text}");
         }
-        assert_eq!(metrics_page::missing_of(&text), [""; 0], "not in docs/metrics.md");
+        assert_eq!(metrics_page::undocumented_metrics(&text), [""; 0], "not in docs/metrics.md");
         b.stop().await;
         a.stop().await;
     });
@@ -302,7 +302,7 @@ fn a_node_that_retires_is_not_ready_and_serves_on() {
             }
         };
         tokio::select! {
-            () = gateway.retire() => panic!("that was no hour"),
+            () = gateway.begin_drain() => panic!("that was no hour"),
             () = looking => {}
         }
         gateway.stop().await;
@@ -325,7 +325,7 @@ fn after_a_reload_a_node_and_its_peers_say_where_it_listens_then() {
         let Addresses { admin, .. } = a.addresses().clone();
         for config in [two, none] {
             let count = config.listen.len();
-            let load: Load = Arc::new(move || Ok(config.clone()));
+            let load: ConfigLoader = Arc::new(move || Ok(config.clone()));
             assert!(a.reload(&load).await);
             let listen = a.addresses().listen.clone();
             assert_eq!(listen.len(), count);
@@ -410,7 +410,7 @@ fn a_lone_gateway_in_bounded_mode_has_the_whole_limit_and_says_so() {
 }
 
 #[test]
-fn the_rights_of_a_gateway_that_stops_are_spent_by_its_heir_within_the_same_window() {
+fn the_tokens_of_a_stopped_gateway_are_spent_by_its_successor_within_the_same_window() {
     block_on(async {
         let upstream = Arc::new(Upstream::default());
         let target = upstream.start().await;
@@ -491,7 +491,7 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
         // It has no routes, and what it is asked about is nobody's request.
         let listen = gateway.addresses().listen[0];
         assert_eq!(get_status(listen, "/").await, StatusCode::NOT_FOUND);
-        let load: Load = Arc::new(move || yaml("2/year"));
+        let load: ConfigLoader = Arc::new(move || yaml("2/year"));
         assert!(gateway.reload(&load).await);
         assert_eq!(get_status(service, question).await, StatusCode::OK);
         assert_eq!(get_status(service, question).await, StatusCode::TOO_MANY_REQUESTS);
@@ -521,7 +521,7 @@ fn the_rate_limit_service_of_a_gateway_follows_its_configuration_and_is_measured
 }
 
 /// What this thread has had of a processor so far.
-fn processor_time() -> Duration {
+fn thread_cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
     Duration::try_from(time).unwrap()
 }
@@ -538,9 +538,9 @@ fn a_reload_takes_less_of_the_thread_of_the_admin_api_than_one_copy_of_all_consu
         issuers: Vec::new(),
     };
     config.consumers = Arc::new((0..100_000).map(consumer).collect());
-    let begun = processor_time();
+    let begun = thread_cpu_time();
     drop(config.consumers.to_vec());
-    let copy = processor_time() - begun;
+    let copy = thread_cpu_time() - begun;
     // As with a file, each generation has its own consumers to free.
     let unshared = move || Config {
         consumers: config.consumers.to_vec().into(),
@@ -548,10 +548,10 @@ fn a_reload_takes_less_of_the_thread_of_the_admin_api_than_one_copy_of_all_consu
     };
     block_on(async {
         let mut gateway = Gateway::start(unshared()).await.unwrap();
-        let load: Load = Arc::new(move || Ok(unshared()));
-        let begun = processor_time();
+        let load: ConfigLoader = Arc::new(move || Ok(unshared()));
+        let begun = thread_cpu_time();
         assert!(gateway.reload(&load).await);
-        let spent = processor_time() - begun;
+        let spent = thread_cpu_time() - begun;
         assert!(spent < copy, "{spent:?}, and a copy takes {copy:?}");
         gateway.stop().await;
     });

@@ -14,36 +14,36 @@ use hickory_resolver::net::xfer::DnsHandle;
 use hickory_resolver::proto::op::{DnsRequest, Edns};
 use hickory_resolver::{ConnectionProvider, PoolContext};
 
-use super::Guise;
+use super::CacheBypassFlags;
 
 /// Connects to name servers, and puts all questions to them in one guise.
 #[derive(Clone, Default)]
-pub(super) struct Disguised {
+pub(super) struct CacheBypassProvider {
     runtime: TokioRuntimeProvider,
-    guise: Guise,
+    flags: CacheBypassFlags,
 }
 
 /// A connection to a name server.
 #[derive(Clone)]
-pub(super) struct DisguisedConnection<C> {
+pub(super) struct CacheBypassConnection<C> {
     connection: C,
-    guise: Guise,
+    flags: CacheBypassFlags,
 }
 
-type Plain = <TokioRuntimeProvider as ConnectionProvider>::Conn;
+type InnerConnection = <TokioRuntimeProvider as ConnectionProvider>::Conn;
 
-impl Disguised {
+impl CacheBypassProvider {
     /// One for this guise.
-    pub(super) fn new(guise: Guise) -> Self {
+    pub(super) fn new(flags: CacheBypassFlags) -> Self {
         Self {
             runtime: TokioRuntimeProvider::default(),
-            guise,
+            flags,
         }
     }
 }
 
-impl ConnectionProvider for Disguised {
-    type Conn = DisguisedConnection<Plain>;
+impl ConnectionProvider for CacheBypassProvider {
+    type Conn = CacheBypassConnection<InnerConnection>;
     type FutureConn = Pin<Box<dyn Future<Output = Result<Self::Conn, NetError>> + Send + 'static>>;
     type RuntimeProvider = TokioRuntimeProvider;
 
@@ -54,10 +54,10 @@ impl ConnectionProvider for Disguised {
         context: &PoolContext,
     ) -> Result<Self::FutureConn, NetError> {
         let connection = self.runtime.new_connection(ip, config, context)?;
-        let guise = self.guise;
+        let flags = self.flags;
         Ok(Box::pin(async move {
             let connection = connection.await?;
-            Ok(DisguisedConnection { connection, guise })
+            Ok(CacheBypassConnection { connection, flags })
         }))
     }
 
@@ -66,7 +66,7 @@ impl ConnectionProvider for Disguised {
     }
 }
 
-impl<C: DnsHandle> DnsHandle for DisguisedConnection<C> {
+impl<C: DnsHandle> DnsHandle for CacheBypassConnection<C> {
     type Response = C::Response;
     type Runtime = C::Runtime;
 
@@ -79,10 +79,10 @@ impl<C: DnsHandle> DnsHandle for DisguisedConnection<C> {
     }
 
     fn send(&self, mut request: DnsRequest) -> Self::Response {
-        if self.guise.dnssec_ok {
+        if self.flags.dnssec_ok {
             request.edns.get_or_insert_with(Edns::new).set_dnssec_ok(true);
         }
-        request.metadata.checking_disabled |= self.guise.checking_disabled;
+        request.metadata.checking_disabled |= self.flags.checking_disabled;
         self.connection.send(request)
     }
 }

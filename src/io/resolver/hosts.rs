@@ -16,17 +16,17 @@ impl Hosts {
         for line in text.lines() {
             let mut words = line.split('#').next().unwrap_or_default().split_whitespace();
             if let Some(Ok(address)) = words.next().map(str::parse) {
-                words.for_each(|name| hosts.0.entry(key(name)).or_default().push(address));
+                words.for_each(|name| hosts.0.entry(normalize(name)).or_default().push(address));
             }
         }
         hosts
     }
 
     pub(super) fn addresses(&self, name: &str) -> Option<&[IpAddr]> {
-        self.0.get(&key(name)).map(Vec::as_slice)
+        self.0.get(&normalize(name)).map(Vec::as_slice)
     }
 }
 
-fn key(name: &str) -> String {
+fn normalize(name: &str) -> String {
     name.trim_end_matches('.').to_ascii_lowercase()
 }

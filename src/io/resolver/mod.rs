@@ -1,7 +1,7 @@
 //! Resolves the names of upstreams, peers and external services as the C library does: `/etc/hosts` first, then each search
 //! candidate at each name server, in order.
 //!
-//! Nothing is cached here; callers decide when to repeat a lookup. [`Guise`] bypasses the caches of name servers.
+//! Nothing is cached here; callers decide when to repeat a lookup. [`CacheBypassFlags`] bypasses the caches of name servers.
 //!
 //! - `lookup`: options and results.
 //! - `system`, `hosts`: the system's resolver files.
@@ -31,9 +31,9 @@ use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 
-use system::System;
+use system::SystemConfig;
 
-pub use lookup::{Found, Guise, Patience, Target, Targets, Unresolved};
+pub use lookup::{ResolvedAddresses, CacheBypassFlags, RetryPolicy, SrvTarget, SrvTargets, ResolveError};
 pub use search::Resolver;
 pub use srv::look_up_targets;
 
@@ -41,17 +41,17 @@ pub use srv::look_up_targets;
 #[derive(Debug)]
 pub struct NameServers {
     addresses: Vec<SocketAddr>,
-    patience: Option<Patience>,
-    system: Option<Arc<System>>,
-    resolvers: Vec<(Guise, Resolver)>,
+    retry: Option<RetryPolicy>,
+    system: Option<Arc<SystemConfig>>,
+    resolvers: Vec<(CacheBypassFlags, Resolver)>,
 }
 
 impl NameServers {
     /// Uses the name servers at `addresses`, without search domains, or the system's if there are none.
-    pub fn new(addresses: &[SocketAddr], patience: Option<Patience>) -> Self {
+    pub fn new(addresses: &[SocketAddr], retry: Option<RetryPolicy>) -> Self {
         Self {
             addresses: addresses.to_vec(),
-            patience,
+            retry,
             system: None,
             resolvers: Vec::new(),
         }
@@ -59,20 +59,20 @@ impl NameServers {
 
     /// Returns a resolver for the current `/etc/hosts` and `/etc/resolv.conf`.
     pub fn resolver(&mut self) -> Resolver {
-        self.resolver_in(Guise::default())
+        self.resolver_with(CacheBypassFlags::default())
     }
 
     /// Returns a resolver that sets the query flags of `cache_bypass`.
-    pub fn resolver_in(&mut self, guise: Guise) -> Resolver {
+    pub fn resolver_with(&mut self, flags: CacheBypassFlags) -> Resolver {
         if self.system.take_if(|system| system.has_changed()).is_some() {
             self.resolvers.clear();
         }
-        if let Some((_, resolver)) = self.resolvers.iter().find(|(other, _)| *other == guise) {
+        if let Some((_, resolver)) = self.resolvers.iter().find(|(other, _)| *other == flags) {
             return resolver.clone();
         }
-        let system = self.system.get_or_insert_with(|| Arc::new(System::read()));
-        let resolver = Resolver::new(system, &self.addresses, self.patience, guise);
-        self.resolvers.push((guise, resolver.clone()));
+        let system = self.system.get_or_insert_with(|| Arc::new(SystemConfig::read()));
+        let resolver = Resolver::new(system, &self.addresses, self.retry, flags);
+        self.resolvers.push((flags, resolver.clone()));
         resolver
     }
 }
@@ -81,12 +81,12 @@ impl NameServers {
 ///
 /// # Errors
 /// Neither family has an address.
-pub async fn look_up(resolver: &Resolver, name: &str, known: &[IpAddr]) -> Result<Found, Unresolved> {
+pub async fn look_up(resolver: &Resolver, name: &str, known: &[IpAddr]) -> Result<ResolvedAddresses, ResolveError> {
     if let Some(addresses) = resolver.fixed_addresses(name) {
-        return Ok(Found {
+        return Ok(ResolvedAddresses {
             addresses,
             ttl: Duration::ZERO,
-            failed: None,
+            error: None,
         });
     }
     // Both families come from one server. Otherwise a private IPv4 address could be mixed with a public IPv6 address.
@@ -104,7 +104,7 @@ pub async fn look_up(resolver: &Resolver, name: &str, known: &[IpAddr]) -> Resul
 ///
 /// # Errors
 /// It has none, or no name server gave a definite answer.
-pub async fn look_up_names(resolver: &Resolver, address: IpAddr) -> Result<Vec<String>, Unresolved> {
+pub async fn look_up_names(resolver: &Resolver, address: IpAddr) -> Result<Vec<String>, ResolveError> {
     let reverse = Name::from(address).to_string();
     let found = resolver.search(&reverse, |client, name| async move {
         Ok(client.lookup(name, RecordType::PTR).await?)
@@ -122,7 +122,7 @@ fn combine(
     v4: Result<Lookup, NetError>,
     v6: Result<Lookup, NetError>,
     known: &[IpAddr],
-) -> Result<Found, search::Miss> {
+) -> Result<ResolvedAddresses, search::QueryError> {
     let (mut addresses, mut ttl, mut failures) = (Vec::new(), Duration::MAX, Vec::new());
     for (is_ipv4, response) in [(true, v4), (false, v6)] {
         match response {
@@ -137,8 +137,8 @@ fn combine(
     let failure = failures.pop();
     if addresses.is_empty() {
         return Err(match failure {
-            None => search::Miss::Nothing,
-            Some((_, error)) if failures.is_empty() => search::Miss::Incomplete(error),
+            None => search::QueryError::NoRecords,
+            Some((_, error)) if failures.is_empty() => search::QueryError::Incomplete(error),
             Some((_, error)) => error.into(),
         });
     }
@@ -147,10 +147,10 @@ fn combine(
         addresses.extend(known.iter().filter(|ip| ip.is_ipv4() == is_ipv4));
         (addresses.len() > before).then(|| error.to_string())
     });
-    Ok(Found {
+    Ok(ResolvedAddresses {
         addresses,
         ttl,
-        failed,
+        error: failed,
     })
 }
 

@@ -12,17 +12,17 @@ use hickory_resolver::config::{
 use hickory_resolver::net::NetError;
 use hickory_resolver::proto::rr::Name;
 
-use super::cache_bypass::Disguised;
-use super::system::{Dns, System};
-use super::{Guise, Patience, Unresolved};
+use super::cache_bypass::CacheBypassProvider;
+use super::system::{ResolvConf, SystemConfig};
+use super::{CacheBypassFlags, RetryPolicy, ResolveError};
 
 /// Queries one name server, over TCP if a response does not fit into a datagram.
-type Client = hickory_resolver::Resolver<Disguised>;
+type Client = hickory_resolver::Resolver<CacheBypassProvider>;
 
 /// Resolves names with one version of the system's files. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Resolver {
-    system: Arc<System>,
+    system: Arc<SystemConfig>,
     /// An error does not affect names in `/etc/hosts`.
     servers: Arc<Result<Servers, String>>,
 }
@@ -36,9 +36,9 @@ struct Servers {
 }
 
 /// Why a name server returned no records for one name.
-pub(super) enum Miss {
+pub(super) enum QueryError {
     /// There are none. Other servers are not asked.
-    Nothing,
+    NoRecords,
     /// One address family has none, and the query for the other failed. Other servers are not asked.
     Incomplete(NetError),
     /// It responded with an error, such as SERVFAIL or REFUSED.
@@ -47,10 +47,10 @@ pub(super) enum Miss {
     Unreachable(NetError),
 }
 
-impl From<NetError> for Miss {
+impl From<NetError> for QueryError {
     fn from(error: NetError) -> Self {
         match error {
-            _ if error.is_no_records_found() => Self::Nothing,
+            _ if error.is_no_records_found() => Self::NoRecords,
             NetError::Dns(_) => Self::Rejected(error),
             _ => Self::Unreachable(error),
         }
@@ -59,20 +59,20 @@ impl From<NetError> for Miss {
 
 impl Resolver {
     pub(super) fn new(
-        system: &Arc<System>,
+        system: &Arc<SystemConfig>,
         servers: &[SocketAddr],
-        patience: Option<Patience>,
-        guise: Guise,
+        retry: Option<RetryPolicy>,
+        flags: CacheBypassFlags,
     ) -> Self {
         let dns = match servers {
             [] => system.dns.clone(),
-            _ => Ok(Dns {
+            _ => Ok(ResolvConf {
                 servers: servers.to_vec(),
-                ..Dns::default()
+                ..ResolvConf::default()
             }),
         };
         let servers =
-            dns.and_then(|dns| Servers::new(dns, patience, guise).map_err(|error| error.to_string()));
+            dns.and_then(|dns| Servers::new(dns, retry, flags).map_err(|error| error.to_string()));
         Self {
             system: Arc::clone(system),
             servers: Arc::new(servers),
@@ -90,15 +90,15 @@ impl Resolver {
         &'r self,
         name: &str,
         query: impl Fn(&'r Client, Name) -> F,
-    ) -> Result<T, Unresolved>
+    ) -> Result<T, ResolveError>
     where
-        F: Future<Output = Result<T, Miss>>,
+        F: Future<Output = Result<T, QueryError>>,
     {
         let servers = self.servers.as_ref().as_ref();
         let servers =
-            servers.map_err(|error| Unresolved::Failed(format!("no DNS server available: {error}")))?;
+            servers.map_err(|error| ResolveError::Failed(format!("no DNS server available: {error}")))?;
         // Containers have names with underscores.
-        let name = Name::from_str_relaxed(name).map_err(|error| Unresolved::Failed(error.to_string()))?;
+        let name = Name::from_str_relaxed(name).map_err(|error| ResolveError::Failed(error.to_string()))?;
         let mut clients: Vec<_> = servers.clients.iter().collect();
         let (mut failure, mut skips_domains) = (None, false);
         for candidate in servers.candidates(&name) {
@@ -106,45 +106,45 @@ impl Resolver {
             if has_domain && skips_domains {
                 continue;
             }
-            let error = match ask_in_order(&mut clients, servers.attempts, |client| {
+            let error = match query_in_order(&mut clients, servers.attempts, |client| {
                 query(client, candidate.clone())
             })
             .await
             {
                 Ok(found) => return Ok(found),
-                Err(Miss::Nothing) => continue,
-                Err(Miss::Incomplete(error) | Miss::Rejected(error)) => error,
-                Err(Miss::Unreachable(error)) => {
+                Err(QueryError::NoRecords) => continue,
+                Err(QueryError::Incomplete(error) | QueryError::Rejected(error)) => error,
+                Err(QueryError::Unreachable(error)) => {
                     skips_domains |= has_domain;
                     error
                 }
             };
             failure.get_or_insert(error);
         }
-        Err(failure.map_or(Unresolved::Nothing, |error| Unresolved::Failed(error.to_string())))
+        Err(failure.map_or(ResolveError::NoRecords, |error| ResolveError::Failed(error.to_string())))
     }
 }
 
 /// Asks one server after the other until one gives a definite answer. Unreachable servers move to the end of `clients`, so that
 /// their timeout delays a search only once.
-async fn ask_in_order<'r, T, F>(
+async fn query_in_order<'r, T, F>(
     clients: &mut Vec<&'r Client>,
     attempts: usize,
     query: impl Fn(&'r Client) -> F,
-) -> Result<T, Miss>
+) -> Result<T, QueryError>
 where
-    F: Future<Output = Result<T, Miss>>,
+    F: Future<Output = Result<T, QueryError>>,
 {
-    let mut miss = Miss::Nothing;
+    let mut miss = QueryError::NoRecords;
     for client in clients.repeat(attempts) {
         match query(client).await {
-            Err(unreachable @ Miss::Unreachable(_)) => {
+            Err(unreachable @ QueryError::Unreachable(_)) => {
                 clients.sort_by_key(|other| std::ptr::eq(*other, client));
-                if !matches!(miss, Miss::Rejected(_)) {
+                if !matches!(miss, QueryError::Rejected(_)) {
                     miss = unreachable;
                 }
             }
-            Err(rejected @ Miss::Rejected(_)) => miss = rejected,
+            Err(rejected @ QueryError::Rejected(_)) => miss = rejected,
             definite => return definite,
         }
     }
@@ -152,16 +152,16 @@ where
 }
 
 impl Servers {
-    fn new(dns: Dns, patience: Option<Patience>, guise: Guise) -> Result<Self, NetError> {
-        let Dns {
+    fn new(dns: ResolvConf, retry: Option<RetryPolicy>, flags: CacheBypassFlags) -> Result<Self, NetError> {
+        let ResolvConf {
             servers,
             search,
             mut options,
         } = dns;
-        if let Some(Patience { timeout, attempts }) = patience {
+        if let Some(RetryPolicy { timeout, attempts }) = retry {
             (options.timeout, options.attempts) = (timeout, attempts);
         }
-        let clients = servers.iter().map(|server| client(*server, &options, guise));
+        let clients = servers.iter().map(|server| client(*server, &options, flags));
         Ok(Self {
             clients: clients.collect::<Result<_, _>>()?,
             search,
@@ -187,7 +187,7 @@ impl Servers {
     }
 }
 
-fn client(server: SocketAddr, options: &ResolverOpts, guise: Guise) -> Result<Client, NetError> {
+fn client(server: SocketAddr, options: &ResolverOpts, flags: CacheBypassFlags) -> Result<Client, NetError> {
     let connections = [ConnectionConfig::udp(), ConnectionConfig::tcp()].map(|mut connection| {
         connection.port = server.port();
         connection
@@ -198,7 +198,7 @@ fn client(server: SocketAddr, options: &ResolverOpts, guise: Guise) -> Result<Cl
     options.attempts = 0;
     options.cache_size = 0;
     options.use_hosts_file = ResolveHosts::Never;
-    Client::builder_with_config(config, Disguised::new(guise))
+    Client::builder_with_config(config, CacheBypassProvider::new(flags))
         .with_options(options)
         .build()
 }

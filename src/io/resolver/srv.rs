@@ -7,7 +7,7 @@ use std::time::Duration;
 use hickory_resolver::proto::rr::{RData, RecordType};
 use tokio::task::JoinSet;
 
-use super::{Resolver, Target, Targets, Unresolved, look_up, remaining_ttl};
+use super::{Resolver, SrvTarget, SrvTargets, ResolveError, look_up, remaining_ttl};
 
 /// Resolves up to `records_max` SRV records of `name`. `None` if it has none, or is in `/etc/hosts`.
 ///
@@ -19,8 +19,8 @@ pub async fn look_up_targets(
     resolver: &Resolver,
     name: &str,
     records_max: usize,
-    known: &[Target],
-) -> Result<Option<Targets>, Unresolved> {
+    known: &[SrvTarget],
+) -> Result<Option<SrvTargets>, ResolveError> {
     if resolver.fixed_addresses(name).is_some() {
         return Ok(None);
     }
@@ -29,7 +29,7 @@ pub async fn look_up_targets(
     });
     let found = match found.await {
         Ok(found) => found,
-        Err(Unresolved::Nothing) => return Ok(None),
+        Err(ResolveError::NoRecords) => return Ok(None),
         Err(error) => return Err(error),
     };
     let records = found.answers().iter().filter_map(|record| match &record.data {
@@ -70,7 +70,7 @@ pub async fn look_up_targets(
                 .map(|ip| SocketAddr::new(ip, port))
                 .collect();
             (
-                Target {
+                SrvTarget {
                     host,
                     addresses,
                     priority,
@@ -81,15 +81,15 @@ pub async fn look_up_targets(
             )
         });
     }
-    let mut all = Targets {
+    let mut all = SrvTargets {
         targets: Vec::new(),
         ttl: remaining_ttl(&found),
-        failed: None,
+        error: None,
     };
     for (target, ttl, failed) in lookups.join_all().await {
         all.ttl = all.ttl.min(ttl);
-        if !matches!(all.failed, Some(Unresolved::Failed(_))) {
-            all.failed = failed.or(all.failed);
+        if !matches!(all.error, Some(ResolveError::Failed(_))) {
+            all.error = failed.or(all.error);
         }
         all.targets
             .extend((!target.addresses.is_empty()).then_some(target));
@@ -102,11 +102,11 @@ async fn look_up_or_keep(
     resolver: &Resolver,
     host: &str,
     known: Vec<IpAddr>,
-) -> (Vec<IpAddr>, Duration, Option<Unresolved>) {
-    let failure = |error| Unresolved::Failed(format!("SRV target `{host}`: {error}"));
+) -> (Vec<IpAddr>, Duration, Option<ResolveError>) {
+    let failure = |error| ResolveError::Failed(format!("SRV target `{host}`: {error}"));
     match look_up(resolver, host, &known).await {
-        Ok(found) => (found.addresses, found.ttl, found.failed.map(failure)),
-        Err(Unresolved::Failed(error)) => (known, Duration::MAX, Some(failure(error))),
-        Err(Unresolved::Nothing) => (known, Duration::MAX, Some(Unresolved::Nothing)),
+        Ok(found) => (found.addresses, found.ttl, found.error.map(failure)),
+        Err(ResolveError::Failed(error)) => (known, Duration::MAX, Some(failure(error))),
+        Err(ResolveError::NoRecords) => (known, Duration::MAX, Some(ResolveError::NoRecords)),
     }
 }

@@ -14,25 +14,25 @@ const RESOLV_CONF: &str = "/etc/resolv.conf";
 const DNS_PORT: u16 = 53;
 
 /// The inode, size and change time of a file.
-type Version = Option<(u64, u64, i64, i64)>;
+type FileVersion = Option<(u64, u64, i64, i64)>;
 
 /// The content of `/etc/hosts` and `/etc/resolv.conf`.
 #[derive(Debug)]
-pub(super) struct System {
+pub(super) struct SystemConfig {
     pub(super) hosts: Hosts,
-    pub(super) dns: Result<Dns, String>,
-    versions: [Version; 2],
+    pub(super) dns: Result<ResolvConf, String>,
+    versions: [FileVersion; 2],
 }
 
 /// The settings of resolv.conf(5).
 #[derive(Clone, Debug, Default)]
-pub(super) struct Dns {
+pub(super) struct ResolvConf {
     pub(super) servers: Vec<SocketAddr>,
     pub(super) search: Vec<Name>,
     pub(super) options: ResolverOpts,
 }
 
-impl System {
+impl SystemConfig {
     /// A missing file is treated as empty.
     pub(super) fn read() -> Self {
         let text = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
@@ -52,7 +52,7 @@ impl System {
         let default = if has_server { "" } else { "\nnameserver 127.0.0.1" };
         let dns = parse_resolv_conf([resolv_conf, default].concat()).map(|(config, options)| {
             let (domain, search, servers) = config.into_parts();
-            Dns {
+            ResolvConf {
                 servers: servers
                     .iter()
                     .map(|server| (server.ip, DNS_PORT).into())
@@ -78,7 +78,7 @@ impl System {
     }
 }
 
-fn versions() -> [Version; 2] {
+fn versions() -> [FileVersion; 2] {
     [HOSTS, RESOLV_CONF].map(|path| {
         let file = std::fs::metadata(path).ok()?;
         Some((file.ino(), file.size(), file.ctime(), file.ctime_nsec()))

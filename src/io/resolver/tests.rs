@@ -56,17 +56,17 @@ async fn server(
 }
 
 fn resolver(hosts: &str, options: &str, servers: &[SocketAddr]) -> Resolver {
-    let mut system = System::parse(
+    let mut system = SystemConfig::parse(
         hosts,
         &format!("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n{options}\n"),
     );
     system.dns.as_mut().unwrap().servers = servers.to_vec();
-    Resolver::new(&Arc::new(system), &[], None, Guise::default())
+    Resolver::new(&Arc::new(system), &[], None, CacheBypassFlags::default())
 }
 
 async fn resolve(resolver: &Resolver, name: &str) -> String {
     let found = look_up(resolver, name, &[]).await;
-    let texts = |found: Found| {
+    let texts = |found: ResolvedAddresses| {
         found
             .addresses
             .iter()
@@ -89,10 +89,10 @@ async fn the_hosts_file_is_first_and_final() {
     assert!(asked.lock().unwrap().is_empty());
     assert_eq!(resolve(&resolver, "other").await, "2001:db8::1");
     let without_dns = Resolver::new(
-        &Arc::new(System::parse(hosts, "nameserver none")),
+        &Arc::new(SystemConfig::parse(hosts, "nameserver none")),
         &[],
         None,
-        Guise::default(),
+        CacheBypassFlags::default(),
     );
     assert_eq!(resolve(&without_dns, "my_app").await, PRIVATE);
     assert!(resolve(&without_dns, "other").await.contains("/etc/resolv.conf"));
@@ -100,7 +100,7 @@ async fn the_hosts_file_is_first_and_final() {
 
 #[tokio::test]
 async fn the_next_server_is_asked_only_if_the_first_is_silent_fails_or_refuses() {
-    let nothing = Unresolved::Nothing.to_string();
+    let nothing = ResolveError::NoRecords.to_string();
     for (v4, v6, expected) in [
         (Address(PRIVATE), Address(PRIVATE), PRIVATE),
         (Address(PRIVATE), Code(ResponseCode::ServFail), PRIVATE),
@@ -134,7 +134,7 @@ async fn search_domains_are_tried_in_order_before_or_after_the_name_itself() {
         let (dns, asked) = server(|_, _| Code(ResponseCode::NXDomain)).await;
         let options = format!("domain old.test\nsearch a.test b.test\noptions ndots:{ndots}");
         let found = look_up(&resolver("", &options, &[dns]), name, &[]).await;
-        assert_eq!(found.err(), Some(Unresolved::Nothing));
+        assert_eq!(found.err(), Some(ResolveError::NoRecords));
         assert_eq!(asked.lock().unwrap().join(" "), expected);
     }
 }
@@ -155,7 +155,7 @@ async fn a_silent_server_delays_a_search_once() {
 #[test]
 fn without_a_name_server_the_local_host_is_asked() {
     for resolv_conf in ["", "search corp.test", "# nameserver 192.0.2.1"] {
-        let servers = super::system::System::parse("", resolv_conf).dns.unwrap().servers;
+        let servers = super::system::SystemConfig::parse("", resolv_conf).dns.unwrap().servers;
         assert_eq!(servers, [([127, 0, 0, 1], 53).into()]);
     }
 }

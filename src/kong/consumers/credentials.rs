@@ -5,14 +5,14 @@ use weir_config::Origin;
 use weir_config::document::{Item, Secret};
 use weir_rules::UnixMillis;
 
-use super::groups::{self, barrier, beside};
+use super::groups::{self, blocking_plugin, records_of};
 use super::jwt_issuers::issuers;
-use crate::input::{Encoding, Notes, Record};
+use crate::input::{Encoding, Diagnostics, Record};
 use crate::model::{Entity, Model};
 use crate::section::OptionalKeys as _;
 
 /// Digits of the SHA-1 that Kong keeps of a password.
-const HASHED_CHARS: usize = 40;
+const PASSWORD_HASH_CHARS: usize = 40;
 
 /// Kong's `DAO_MAX_TTL`: the longest lifetime of a key, in seconds.
 const TTL_SECONDS_MAX: u64 = 100_000_000;
@@ -21,7 +21,7 @@ const TTL_SECONDS_MAX: u64 = 100_000_000;
 const EXPIRY_SECONDS_MAX: u64 = 253_370_764_800;
 
 /// Credentials of plugins that Weir does not have.
-const OTHER_CREDENTIALS: [&str; 5] = [
+const UNSUPPORTED_CREDENTIALS: [&str; 5] = [
     "hmacauth_credentials",
     "keyauth_enc_credentials",
     "mtls_auth_credentials",
@@ -30,44 +30,44 @@ const OTHER_CREDENTIALS: [&str; 5] = [
 ];
 
 /// The consumers of `model`, in the order of the file. Their keys and passwords become hashes.
-pub(crate) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
+pub(crate) fn consumers(model: &Model<'_>, notes: &Diagnostics) -> Vec<Item> {
     let mut items = Vec::new();
-    let is_nameless = |consumer: &&Entity<'_>| !consumer.record.has("id");
-    if let Some(consumer) = model.consumers.iter().find(is_nameless) {
-        consumer.record.differs(
+    let lacks_id = |consumer: &&Entity<'_>| !consumer.record.has("id");
+    if let Some(consumer) = model.consumers.iter().find(lacks_id) {
+        consumer.record.warn(
             "id",
             "the consumer has no ID, so Kong would generate one",
             "`X-Consumer-ID` is not sent for such consumers, export the IDs with `deck gateway dump \
              --with-id`",
         );
     }
-    for (at, consumer) in model.consumers.iter().enumerate() {
+    for (index, consumer) in model.consumers.iter().enumerate() {
         let record = &consumer.record;
         let keys = keys(model, consumer, notes);
         let passwords = passwords(model, consumer, notes);
-        let mut item = Item::section(&record.at.origin);
+        let mut item = Item::section(&record.location.origin);
         item.set("name", consumer.name);
         for key in ["id", "custom_id"] {
             item.set_some(key, record.text(key));
         }
-        let groups = groups::of_consumer(model, at);
+        let groups = groups::consumer_groups(model, index);
         item.put_texts("groups", groups);
-        item.put_nonempty("keys", Item::list(&record.at.origin, keys));
-        let mut basic = Item::section(&record.at.origin);
+        item.put_nonempty("keys", Item::list(&record.location.origin, keys));
+        let mut basic = Item::section(&record.location.origin);
         for (username, hash) in passwords {
             basic.put(username, hash);
         }
         item.put_nonempty("basic", basic);
         let issuers = issuers(model, consumer, notes);
-        item.put_nonempty("tokens", Item::list(&record.at.origin, issuers));
-        record.lacks(&OTHER_CREDENTIALS);
-        if let Some(plugin) = barrier(model, at) {
+        item.put_nonempty("tokens", Item::list(&record.location.origin, issuers));
+        record.warn_unsupported(&UNSUPPORTED_CREDENTIALS);
+        if let Some(plugin) = blocking_plugin(model, index) {
             let problem = format!(
                 "`{}` may deny access to this consumer and is not supported per consumer",
                 plugin.kind
             );
-            notes.differs(
-                &plugin.at,
+            notes.warn(
+                &plugin.location,
                 problem,
                 "the consumer is skipped, so its credentials are rejected",
             );
@@ -79,15 +79,15 @@ pub(crate) fn consumers(model: &Model<'_>, notes: &Notes) -> Vec<Item> {
 }
 
 /// The hashes of a consumer's keys, with their expiry.
-fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
-    let own = consumer.record.records("keyauth_credentials");
+fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
+    let nested = consumer.record.records("keyauth_credentials");
     let mut hashes = Vec::new();
-    for key in own.iter().chain(beside(&model.keys, consumer)) {
-        key.pass_over(&["consumer"]);
-        let (origin, expires) = (&consumer.record.at.origin, expiry(key));
+    for key in nested.iter().chain(records_of(&model.keys, consumer)) {
+        key.ignore(&["consumer"]);
+        let (origin, expires) = (&consumer.record.location.origin, expiry(key));
         match key.text("key") {
             Some(text) if !text.is_empty() => {
-                let hash = hashed(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
+                let hash = hash_item(origin, CredentialHash::of_key(text.as_bytes()), text, notes);
                 hashes.push(match expires {
                     None => hash,
                     Some(expires) => {
@@ -98,21 +98,21 @@ fn keys<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item
                     }
                 });
             }
-            None if key.is_given("key") => {}
+            None if key.is_set("key") => {}
             _ => {
                 let problem = "the API key is missing, so Kong would generate a random one";
-                notes.differs(&key.at, problem, "the credential is skipped");
+                notes.warn(&key.location, problem, "the credential is skipped");
             }
         }
-        key.finish();
+        key.reject_unknown();
     }
     hashes
 }
 
 /// Returns the `hash` of `credential`. If that comes from a variable, a file refers to it, so that a new value revokes the old one.
-fn hashed(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Notes) -> Item {
+fn hash_item(origin: &Origin, hash: CredentialHash, credential: &str, notes: &Diagnostics) -> Item {
     let secret = notes.substitutions.secret(credential, Encoding::Plain);
-    Item::text(origin, hash).or_written_as(Secret::literal("plain:").followed_by(secret))
+    Item::text(origin, hash).with_references(Secret::literal("plain:").concat(secret))
 }
 
 /// Returns the expiry of an API key. Since Kong 3.5, `ttl` is a Unix time in DB-less files and in `kong config db_export`.
@@ -128,7 +128,7 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
         Err(_) => None,
     };
     if seconds.is_none() {
-        key.differs(
+        key.warn(
             "ttl",
             "the file does not say when this API key expires",
             "the key is valid until it is removed, set `ttl` to the expiry in Unix seconds",
@@ -139,34 +139,34 @@ fn expiry(key: &Record<'_>) -> Option<UnixMillis> {
 
 /// The usernames of a consumer with the hashes of their passwords, as far as the file has these and not what Kong makes of
 /// them.
-fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<(&'a str, Item)> {
-    let own = consumer.record.records("basicauth_credentials");
+fn passwords<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<(&'a str, Item)> {
+    let nested = consumer.record.records("basicauth_credentials");
     let mut hashes = Vec::new();
-    for credential in own.iter().chain(beside(&model.passwords, consumer)) {
-        credential.pass_over(&["consumer"]);
+    for credential in nested.iter().chain(records_of(&model.passwords, consumer)) {
+        credential.ignore(&["consumer"]);
         let given = ["username", "password"].map(|key| credential.text(key));
-        credential.finish();
-        let lacks = |(key, text): (&'static str, Option<&str>)| text == Some("") || !credential.is_given(key);
+        credential.reject_unknown();
+        let lacks = |(key, text): (&'static str, Option<&str>)| text == Some("") || !credential.is_set(key);
         if ["username", "password"].into_iter().zip(given).any(lacks) {
             let problem = "the credential has no username or password";
-            notes.wrong(&credential.at, problem, "set `username` and `password`");
+            notes.error(&credential.location, problem, "set `username` and `password`");
         }
         // One that is not filled in was told of.
         let [Some(username), Some(password)] = given else {
             continue;
         };
         notes.substitutions.conceal(password);
-        let is_hash = password.len() == HASHED_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
+        let is_hash = password.len() == PASSWORD_HASH_CHARS && password.bytes().all(|b| b.is_ascii_hexdigit());
         if model.has_hashed_passwords || is_hash {
             let problem = "Kong's password hashes are not supported";
             let instead = "the password is rejected, create a new one with `weir keygen api-key --user NAME`";
-            credential.differs("password", problem, instead);
+            credential.warn("password", problem, instead);
             continue;
         }
         let hash = CredentialHash::of_password(username, password);
         hashes.push((
             username,
-            hashed(&consumer.record.at.origin, hash, password, notes),
+            hash_item(&consumer.record.location.origin, hash, password, notes),
         ));
     }
     hashes

@@ -2,12 +2,12 @@
 //! the consumer group is renamed.
 
 use crate::input::Record;
-use crate::model::{Entity, Model, Plugin, may_bar};
+use crate::model::{Entity, Model, Plugin, may_deny};
 
 /// Weir's name of the group at `group`, which limits are for.
-pub(crate) fn limited(model: &Model<'_>, group: usize) -> String {
+pub(crate) fn consumer_group_name(model: &Model<'_>, group: usize) -> String {
     let name = model.groups[group].name;
-    if listed(model).contains(&name) {
+    if acl_groups(model).contains(&name) {
         format!("{name}-limits")
     } else {
         name.to_owned()
@@ -15,21 +15,21 @@ pub(crate) fn limited(model: &Model<'_>, group: usize) -> String {
 }
 
 /// All groups that the consumer at `consumer` is in, wherever the file says so.
-pub(crate) fn of_consumer(model: &Model<'_>, consumer: usize) -> Vec<String> {
-    let limited = memberships(model, consumer)
+pub(crate) fn consumer_groups(model: &Model<'_>, consumer: usize) -> Vec<String> {
+    let names = memberships(model, consumer)
         .into_iter()
-        .map(|group| limited(model, group));
-    let mut groups: Vec<String> = limited.collect();
+        .map(|group| consumer_group_name(model, group));
+    let mut groups: Vec<String> = names.collect();
     let record = &model.consumers[consumer].record;
-    let own = record.records("acls");
-    let beside = beside(&model.acls, &model.consumers[consumer]);
-    let listed = own.iter().chain(beside).filter_map(|acl| {
-        acl.pass_over(&["consumer"]);
+    let nested = record.records("acls");
+    let top_level = records_of(&model.acls, &model.consumers[consumer]);
+    let acl_names = nested.iter().chain(top_level).filter_map(|acl| {
+        acl.ignore(&["consumer"]);
         let group = acl.text("group");
-        acl.finish();
+        acl.reject_unknown();
         group
     });
-    groups.extend(listed.map(sendable));
+    groups.extend(acl_names.map(header_safe_name));
     groups.sort_unstable();
     groups.dedup();
     groups
@@ -39,37 +39,37 @@ pub(crate) fn of_consumer(model: &Model<'_>, consumer: usize) -> Vec<String> {
 pub(crate) fn memberships(model: &Model<'_>, consumer: usize) -> Vec<usize> {
     let entity = &model.consumers[consumer];
     let named = entity.record.references("groups");
-    let exported = beside(&model.memberships, entity);
+    let exported = records_of(&model.memberships, entity);
     let exported: Vec<_> = exported
         .filter_map(|one| one.reference("consumer_group"))
         .collect();
-    let is_in = |at: &usize| {
-        let group = &model.groups[*at];
+    let is_in = |index: &usize| {
+        let group = &model.groups[*index];
         let members = group.record.references("consumers");
-        named.iter().chain(&exported).any(|name| group.is(name)) || members.iter().any(|name| entity.is(name))
+        named.iter().chain(&exported).any(|name| group.matches(name)) || members.iter().any(|name| entity.matches(name))
     };
     (0..model.groups.len()).filter(is_in).collect()
 }
 
 /// The names of all groups, those without consumers among them.
-pub(crate) fn declared(model: &Model<'_>) -> Vec<String> {
-    let limited = (0..model.groups.len()).map(|group| limited(model, group));
-    let mut all: Vec<String> = limited.chain(listed(model).into_iter().map(sendable)).collect();
+pub(crate) fn all_names(model: &Model<'_>) -> Vec<String> {
+    let names = (0..model.groups.len()).map(|group| consumer_group_name(model, group));
+    let mut all: Vec<String> = names.chain(acl_groups(model).into_iter().map(header_safe_name)).collect();
     all.sort_unstable();
     all.dedup();
     all
 }
 
 /// The name of a group of `acl`, which tells names apart by spaces at their ends. No header field can have these.
-pub(crate) fn sendable(name: &str) -> String {
+pub(crate) fn header_safe_name(name: &str) -> String {
     let inner = name.trim();
-    let begins = name.len() - name.trim_start().len();
-    let ends = name.len() - begins - inner.len();
-    format!("{}{inner}{}", "_".repeat(begins), "_".repeat(ends))
+    let leading = name.len() - name.trim_start().len();
+    let trailing = name.len() - leading - inner.len();
+    format!("{}{inner}{}", "_".repeat(leading), "_".repeat(trailing))
 }
 
 /// All names that `acl` knows groups by.
-fn listed<'a>(model: &Model<'a>) -> Vec<&'a str> {
+fn acl_groups<'a>(model: &Model<'a>) -> Vec<&'a str> {
     let of_consumers = model
         .consumers
         .iter()
@@ -83,19 +83,19 @@ fn listed<'a>(model: &Model<'a>) -> Vec<&'a str> {
 }
 
 /// Those of `records` that stand beside their `consumer`.
-pub(crate) fn beside<'r, 'a>(
+pub(crate) fn records_of<'r, 'a>(
     records: &'r [Record<'a>],
     consumer: &'r Entity<'a>,
 ) -> impl Iterator<Item = &'r Record<'a>> {
-    let is_of = |record: &&Record<'a>| record.reference("consumer").is_some_and(|of| consumer.is(of));
-    records.iter().filter(is_of)
+    let refers_to = |record: &&Record<'a>| record.reference("consumer").is_some_and(|name| consumer.matches(name));
+    records.iter().filter(refers_to)
 }
 
 /// A plugin for this consumer, or a group of its, that may keep it out.
-pub(crate) fn barrier<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
+pub(crate) fn blocking_plugin<'m, 'a>(model: &'m Model<'a>, consumer: usize) -> Option<&'m Plugin<'a>> {
     let groups = memberships(model, consumer);
     model.plugins.iter().find(|plugin| {
         let of_group = plugin.scope.group.is_some_and(|group| groups.contains(&group));
-        (plugin.scope.consumer == Some(consumer) || of_group) && may_bar(plugin)
+        (plugin.scope.consumer == Some(consumer) || of_group) && may_deny(plugin)
     })
 }

@@ -4,40 +4,40 @@ use weir_auth::TokenKey;
 use weir_config::document::{Item, Secret};
 use weir_config::shown;
 
-use super::groups::beside;
-use crate::input::{Encoding, Notes, Record};
+use super::groups::records_of;
+use crate::input::{Encoding, Diagnostics, Record};
 use crate::model::{Entity, Model};
 
 /// The prefix of an encoded `secret` in Weir.
-const BASE64: &str = "base64:";
+const BASE64_PREFIX: &str = "base64:";
 
 /// Who signs tokens for `consumer`.
-pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Notes) -> Vec<Item> {
-    let own = consumer.record.records("jwt_secrets");
-    let all = own.iter().chain(beside(&model.issuers, consumer));
+pub(crate) fn issuers<'a>(model: &Model<'a>, consumer: &Entity<'a>, notes: &Diagnostics) -> Vec<Item> {
+    let nested = consumer.record.records("jwt_secrets");
+    let all = nested.iter().chain(records_of(&model.issuers, consumer));
     all.filter_map(|record| issuer(model, record, notes)).collect()
 }
 
-fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Notes) -> Option<Item> {
-    record.pass_over(&["consumer"]);
+fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Diagnostics) -> Option<Item> {
+    record.ignore(&["consumer"]);
     let algorithm = record.text("algorithm").unwrap_or("HS256");
     let (secret, public_key) = (record.text("secret"), record.text("rsa_public_key"));
     notes.substitutions.conceal(secret.unwrap_or_default());
     let name = record.text("key");
-    record.finish();
-    let left_out = |key: &str, problem: &str| record.differs(key, problem, "its tokens are rejected");
+    record.reject_unknown();
+    let report_skipped = |key: &str, problem: &str| record.warn(key, problem, "its tokens are rejected");
     let required = |key: &str, value: Option<&'a str>| {
         let value = value.filter(|value| !value.is_empty());
         if value.is_none() {
-            left_out(key, "the value is missing, so Kong would generate a random one");
+            report_skipped(key, "the value is missing, so Kong would generate a random one");
         }
         value
     };
-    let mut item = Item::section(&record.at.origin);
+    let mut item = Item::section(&record.location.origin);
     item.set("issuer", required("key", name)?);
     if algorithm.starts_with("HS") {
         let secret = required("secret", secret)?;
-        let (origin, secrets) = (&record.at.origin, secrets(model, secret, notes).into_iter());
+        let (origin, secrets) = (&record.location.origin, secrets(model, secret, notes).into_iter());
         item.put(
             "secret",
             Item::list(origin, secrets.map(|secret| Item::secret(origin, secret))),
@@ -54,7 +54,7 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Notes) -> Option<I
             Err(error) => Some(error.to_string()),
         };
         if let Some(problem) = problem {
-            left_out("rsa_public_key", &problem);
+            report_skipped("rsa_public_key", &problem);
             return None;
         }
         item.set("public_key", key);
@@ -64,7 +64,7 @@ fn issuer<'a>(model: &Model<'_>, record: &Record<'a>, notes: &Notes) -> Option<I
 }
 
 /// `secret` as the plugins read it: whether it is base64 is for them to say.
-fn secrets(model: &Model<'_>, secret: &str, notes: &Notes) -> Vec<Secret> {
+fn secrets(model: &Model<'_>, secret: &str, notes: &Diagnostics) -> Vec<Secret> {
     let plugins = model.plugins.iter().filter(|plugin| plugin.kind == "jwt");
     let mut encoded: Vec<bool> = plugins
         .map(|plugin| plugin.config.flag("secret_is_base64", false))
@@ -75,16 +75,16 @@ fn secrets(model: &Model<'_>, secret: &str, notes: &Notes) -> Vec<Secret> {
         encoded.push(false);
     }
     // Weir would decode the prefix, and removes final line breaks from variables.
-    let needs_encoding = secret.starts_with(BASE64) || secret.ends_with(['\r', '\n']);
+    let needs_encoding = secret.starts_with(BASE64_PREFIX) || secret.ends_with(['\r', '\n']);
     let forms = encoded
         .into_iter()
         .map(|is_encoded| match (is_encoded, needs_encoding) {
-            (true, _) => (BASE64, Encoding::Plain),
-            (false, true) => (BASE64, Encoding::Base64),
+            (true, _) => (BASE64_PREFIX, Encoding::Plain),
+            (false, true) => (BASE64_PREFIX, Encoding::Base64),
             (false, false) => ("", Encoding::Plain),
         });
     let secrets = forms.map(|(prefix, encoding)| {
-        Secret::literal(prefix).followed_by(notes.substitutions.secret(secret, encoding))
+        Secret::literal(prefix).concat(notes.substitutions.secret(secret, encoding))
     });
     secrets.collect()
 }

@@ -1,37 +1,37 @@
 //! Writes the top-level sections of the configuration.
 
 use weir_config::document::Item;
-use weir_config::{At, Origin};
+use weir_config::{Location, Origin};
 
 use super::context::Converter;
-use super::routes::nowhere;
+use super::routes::fallback_route;
 use crate::consumers::{consumers, groups};
-use crate::plugins::Policies;
+use crate::plugins::PolicyMapping;
 use crate::section::OptionalKeys as _;
-use crate::upstreams::Service;
+use crate::upstreams::ServiceTarget;
 
 impl Converter<'_, '_> {
     /// The configuration, for a file called `name` that begins at `origin`.
-    pub(crate) fn document(&self, name: &str, origin: &Origin, policies: Policies) -> Item {
+    pub(crate) fn document(&self, name: &str, origin: &Origin, policies: PolicyMapping) -> Item {
         let mut document = Item::section(origin);
         let name = name.rsplit('/').next().unwrap_or(name);
         document.comment(format!(
             "Converted from the Kong declarative configuration {name}."
         ));
         if self.drafts.is_empty() {
-            let at = At {
+            let at = Location {
                 origin: origin.clone(),
                 key: "routes".into(),
             };
             let problem = "no route could be converted";
             self.notes
-                .differs(&at, problem, "every request gets 404, as in Kong");
+                .warn(&at, problem, "every request gets 404, as in Kong");
         }
         let consumers = Item::list(origin, consumers(self.model, self.notes));
-        document.put_texts("consumer_groups", groups::declared(self.model));
+        document.put_texts("consumer_groups", groups::all_names(self.model));
         document.put_nonempty("consumers", consumers);
         self.put_rules(&mut document, policies);
-        let upstreams = self.services.iter().filter_map(Service::upstream);
+        let upstreams = self.services.iter().filter_map(ServiceTarget::upstream);
         let upstreams = Item::list(origin, upstreams.map(|upstream| upstream.item.clone()));
         document.put_nonempty("upstreams", upstreams);
         let mut proxy = Item::section(origin);
@@ -46,24 +46,24 @@ impl Converter<'_, '_> {
         let routes = self.drafts.iter().map(|draft| self.route(draft, &all_routes));
         let mut routes: Vec<_> = routes.collect();
         if routes.is_empty() {
-            routes.push(nowhere(origin, &all_routes));
+            routes.push(fallback_route(origin, &all_routes));
         }
         let routes = Item::list(origin, routes);
         document.put_nonempty("all_routes", all_routes);
         document.put("routes", routes);
-        self.put_log(&mut document);
+        self.put_access_log(&mut document);
         self.report_plugins();
         document
     }
 
     /// Kong's log is a plugin of routes and services, Weir's is one for all requests.
-    fn put_log(&self, document: &mut Item) {
+    fn put_access_log(&self, document: &mut Item) {
         let Some(plugin) = self.model.plugins.iter().find(|plugin| plugin.kind == "file-log") else {
             return;
         };
         let config = &plugin.config;
-        config.pass_over(&["custom_fields_by_lua", "reopen"]);
-        let mut log = Item::section(&config.at.origin);
+        config.ignore(&["custom_fields_by_lua", "reopen"]);
+        let mut log = Item::section(&config.location.origin);
         log.set("format", "json");
         let path = match config.text("path") {
             None | Some("/dev/stdout") => "stdout",
@@ -71,10 +71,10 @@ impl Converter<'_, '_> {
             Some(path) => path,
         };
         log.set("path", path);
-        config.finish();
+        config.reject_unknown();
         let instead = "Weir logs all requests with different fields, see docs/access-log.md";
         self.notes
-            .differs_beside(&plugin.at, "the `file-log` format is not supported", instead);
+            .warn_harmless(&plugin.location, "the `file-log` format is not supported", instead);
         document.put("access_log", log);
     }
 }

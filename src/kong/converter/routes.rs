@@ -4,12 +4,12 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use super::context::Converter;
-use super::unsupported::Closure;
-use crate::model::{AUTHENTICATING, lua};
-use crate::plugins::{self, KEYS, auth, deciding, refusal, transformers};
-use crate::routes::{Draft, Way, path_template, stripping};
+use super::unsupported::ClosedRoute;
+use crate::model::{AUTH_PLUGINS, lua};
+use crate::plugins::{self, ROUTE_PLUGINS, auth, effective, error_reply, transformers};
+use crate::routes::{RouteDraft, Handling, path_template, strip_rewrite};
 use crate::section::OptionalKeys as _;
-use crate::upstreams::Service;
+use crate::upstreams::ServiceTarget;
 
 impl<'a> Converter<'_, 'a> {
     /// What plugins say that are for everything.
@@ -18,13 +18,13 @@ impl<'a> Converter<'_, 'a> {
         let plugins = self.model.plugins.iter();
         let global: Vec<_> = plugins.filter(|plugin| plugin.scope.is_global()).collect();
         let acl = global.iter().copied().find(|plugin| plugin.kind == "acl");
-        let mut asking = global.clone();
-        asking.retain(|plugin| AUTHENTICATING.contains(&plugin.kind));
-        if let Some(auth) = auth(self.model, &deciding(asking), acl, self.notes) {
+        let mut authenticators = global.clone();
+        authenticators.retain(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
+        if let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes) {
             all.put("auth", auth);
         }
         for plugin in global {
-            if let Some((_, key, read)) = KEYS.into_iter().find(|(kind, ..)| *kind == plugin.kind)
+            if let Some((_, key, read)) = ROUTE_PLUGINS.into_iter().find(|(kind, ..)| *kind == plugin.kind)
                 && let Some(item) = read(plugin)
             {
                 all.put(key, item);
@@ -39,74 +39,74 @@ impl<'a> Converter<'_, 'a> {
     }
 
     /// One route, beside what is said of `all`.
-    pub(super) fn route(&self, draft: &Draft, all: &Item) -> Item {
+    pub(super) fn route(&self, draft: &RouteDraft, all: &Item) -> Item {
         let mut item = draft.to_item();
-        if let Way::ToHttps(status) = draft.way {
-            put_redirect(&mut item, status);
-            pass_plugins(&mut item, all);
+        if let Handling::ToHttps(status) = draft.handling {
+            put_https_redirect(&mut item, status);
+            disable_global_plugins(&mut item, all);
             return item;
         }
-        let redirect = self.model.plugin_of("redirect", draft.route);
-        let redirect = redirect.filter(|_| self.closure(draft).is_none());
+        let redirect = self.model.plugin_for("redirect", draft.route);
+        let redirect = redirect.filter(|_| self.closed_route(draft).is_none());
         if let Some(redirect) = redirect.and_then(plugins::redirect) {
             item.put("redirect", redirect);
-        } else if let Some(answer) = self.answer(draft) {
-            item.put("respond", answer);
+        } else if let Some(response) = self.direct_response(draft) {
+            item.put("respond", response);
         } else {
             self.put_upstream(draft, all, &mut item);
         }
-        let (asking, acl) = (self.asking(draft.route), self.model.plugin_of("acl", draft.route));
-        if !asking.iter().chain(&acl).all(|plugin| plugin.scope.is_global())
-            && let Some(auth) = auth(self.model, &deciding(asking), acl, self.notes)
+        let (authenticators, acl) = (self.auth_plugins(draft.route), self.model.plugin_for("acl", draft.route));
+        if !authenticators.iter().chain(&acl).all(|plugin| plugin.scope.is_global())
+            && let Some(auth) = auth(self.model, &effective(authenticators), acl, self.notes)
         {
             item.put("auth", auth);
         }
-        for (kind, key, read) in KEYS {
+        for (kind, key, read) in ROUTE_PLUGINS {
             let Some(plugin) = self
                 .model
-                .plugin_of(kind, draft.route)
+                .plugin_for(kind, draft.route)
                 .filter(|plugin| !plugin.scope.is_global())
             else {
                 continue;
             };
             match read(plugin) {
                 Some(value) => item.put(key, value),
-                None => item.set(key, off(key)),
+                None => item.set(key, disabled_value(key)),
             }
         }
         item
     }
 
     /// What the route answers by itself.
-    pub(super) fn answer(&self, draft: &Draft) -> Option<Item> {
-        if let Some(Closure { origin, why, .. }) = self.closure(draft) {
-            let mut answer = refusal(origin, 503, "This route is closed");
-            answer.comment(format!("Closed: {why}."));
-            return Some(answer);
+    pub(super) fn direct_response(&self, draft: &RouteDraft) -> Option<Item> {
+        if let Some(ClosedRoute { origin, reason: why, .. }) = self.closed_route(draft) {
+            let mut response = error_reply(origin, 503, "This route is closed");
+            response.comment(format!("Closed: {why}."));
+            return Some(response);
         }
         // Nobody asks, so nobody is in a group.
-        let acl = self.model.plugin_of("acl", draft.route);
-        if let Some(acl) = acl.filter(|_| self.asking(draft.route).is_empty()) {
+        let acl = self.model.plugin_for("acl", draft.route);
+        if let Some(acl) = acl.filter(|_| self.auth_plugins(draft.route).is_empty()) {
             let problem = "the route has no authentication plugin, so no request belongs to an ACL group";
             self.notes
-                .differs(&acl.at, problem, "requests get 401, as in Kong");
-            return Some(refusal(&acl.at.origin, 401, "Unauthorized"));
+                .warn(&acl.location, problem, "requests get 401, as in Kong");
+            return Some(error_reply(&acl.location.origin, 401, "Unauthorized"));
         }
-        let termination = self.model.plugin_of("request-termination", draft.route);
-        if let Some(answer) = termination.and_then(plugins::respond) {
-            return Some(answer);
+        let termination = self.model.plugin_for("request-termination", draft.route);
+        if let Some(response) = termination.and_then(plugins::termination) {
+            return Some(response);
         }
         // In Kong's words.
         let route = &self.model.routes[draft.route];
         let message = match route.service.map(|service| &self.services[service]) {
-            Some(Service::Forwards(_)) => return None,
+            Some(ServiceTarget::Available(_)) => return None,
             Some(_) => "failure to get a peer from the ring-balancer",
             None => "no Service found with those values",
         };
-        Some(refusal(&route.entity.record.at.origin, 503, message))
+        Some(error_reply(&route.entity.record.location.origin, 503, message))
     }
 
-    fn put_upstream(&self, draft: &Draft, all: &Item, item: &mut Item) {
+    fn put_upstream(&self, draft: &RouteDraft, all: &Item, item: &mut Item) {
         let route = &self.model.routes[draft.route];
         let upstream = route
             .service
@@ -115,11 +115,11 @@ impl<'a> Converter<'_, 'a> {
         item.set("upstream", &upstream.name);
         let record = &route.entity.record;
         let transformer = self.transformer(draft.route);
-        let mut rewrite = Item::section(&record.at.origin);
-        if let Way::StripPatterns(patterns) = &draft.way {
-            rewrite = stripping(&record.at, patterns);
+        let mut rewrite = Item::section(&record.location.origin);
+        if let Handling::StripRegex(patterns) = &draft.handling {
+            rewrite = strip_rewrite(&record.location, patterns);
         }
-        let mut strips = draft.way == Way::Strip;
+        let mut strips = draft.handling == Handling::StripPrefix;
         for (key, changes) in
             transformer.map_or(Vec::new(), |plugin| transformers::request(plugin, self.notes))
         {
@@ -131,12 +131,12 @@ impl<'a> Converter<'_, 'a> {
             }
             if let Some(path) = changes.get("path") {
                 strips = false;
-                rewrite = Item::section(&record.at.origin);
+                rewrite = Item::section(&record.location.origin);
                 rewrite.put("path", path.clone());
-                if upstream.has_path {
+                if upstream.has_path_prefix {
                     let instead = "Weir keeps the service path as a prefix";
-                    self.notes.differs(
-                        &record.at,
+                    self.notes.warn(
+                        &record.location,
                         "`replace.uri` replaces the whole path in Kong",
                         instead,
                     );
@@ -162,19 +162,19 @@ impl<'a> Converter<'_, 'a> {
                 }
             }
         }
-        let functions = self.model.plugins_at(draft.route);
+        let functions = self.model.plugins_for(draft.route);
         let functions = functions.filter(|plugin| lua::KINDS.contains(&plugin.kind));
-        let fields: Vec<_> = functions.flat_map(lua::fields).collect();
+        let fields: Vec<_> = functions.flat_map(lua::header_names).collect();
         if !fields.is_empty() {
-            let own = item
+            let local = item
                 .get("request_headers")
-                .filter(|own| own.keys().next().is_some());
+                .filter(|local| local.keys().next().is_some());
             let common = all
                 .get("request_headers")
                 .filter(|_| item.get("request_headers").is_none());
-            let changes = own.or(common).cloned();
-            let changes = changes.unwrap_or_else(|| Item::section(&record.at.origin));
-            let changes = transformers::without_fields(changes, &fields);
+            let changes = local.or(common).cloned();
+            let changes = changes.unwrap_or_else(|| Item::section(&record.location.origin));
+            let changes = transformers::remove_headers(changes, &fields);
             item.put_nonempty("request_headers", changes);
         }
         item.set_flag("strip_prefix", strips);
@@ -192,28 +192,28 @@ impl<'a> Converter<'_, 'a> {
 }
 
 /// Turns off what `all` routes have: Kong answers this before any plugin looks at a request.
-fn pass_plugins(item: &mut Item, all: &Item) {
+fn disable_global_plugins(item: &mut Item, all: &Item) {
     for key in ["auth", "cors", "ip_restriction", "body_bytes_max"] {
         if all.get(key).is_some() {
-            item.set(key, off(key));
+            item.set(key, disabled_value(key));
         }
     }
 }
 
 /// The route of a file that has none.
-pub(super) fn nowhere(origin: &Origin, all: &Item) -> Item {
+pub(super) fn fallback_route(origin: &Origin, all: &Item) -> Item {
     let mut item = Item::section(origin);
     item.set("name", "none");
     item.put(
         "respond",
-        refusal(origin, 404, "no Route matched with those values"),
+        error_reply(origin, 404, "no Route matched with those values"),
     );
-    pass_plugins(&mut item, all);
+    disable_global_plugins(&mut item, all);
     item
 }
 
 /// What a route says where it has nothing of `key`, whatever all routes have.
-fn off(key: &str) -> &'static str {
+fn disabled_value(key: &str) -> &'static str {
     if key == "body_bytes_max" {
         "unlimited"
     } else {
@@ -221,10 +221,10 @@ fn off(key: &str) -> &'static str {
     }
 }
 
-fn put_redirect(item: &mut Item, status: u16) {
+fn put_https_redirect(item: &mut Item, status: u16) {
     if status == 426 {
-        let answer = refusal(item.origin(), status, "Please use HTTPS protocol");
-        return item.put("respond", answer);
+        let response = error_reply(item.origin(), status, "Please use HTTPS protocol");
+        return item.put("respond", response);
     }
     let mut redirect = Item::section(item.origin());
     redirect.set("status", status);

@@ -6,47 +6,47 @@ use std::collections::{HashMap, HashSet};
 use weir_config::document::Item;
 
 use super::context::Converter;
-use crate::model::{AUTHENTICATING, LIMITING, Plugin, Scope};
-use crate::names::Names;
-use crate::plugins::rate_limiting::{self, Policies, Rule};
-use crate::routes::{Draft, Way};
+use crate::model::{AUTH_PLUGINS, LIMIT_PLUGINS, Plugin, Scope};
+use crate::names::UniqueNames;
+use crate::plugins::rate_limiting::{self, PolicyMapping, Rule};
+use crate::routes::{RouteDraft, Handling};
 
 /// The requests that have a limit: of which consumers, and for which draft.
-type Taken<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
+type Coverage<'s> = HashSet<((Option<usize>, Option<usize>), &'s str)>;
 
 /// Adds what `plugins` limit of `drafts` to `taken`; `false` if that was all there. They are for the same consumers.
-fn add<'s>(taken: &mut Taken<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s Draft]) -> bool {
+fn add_coverage<'s>(covered: &mut Coverage<'s>, plugins: &[&Plugin<'_>], drafts: &[&'s RouteDraft]) -> bool {
     let everybody = Scope::default().audience();
     let audience = plugins
         .first()
         .map_or(everybody, |plugin| plugin.scope.audience());
-    let is_taken = |draft: &&Draft| {
+    let is_covered = |draft: &&RouteDraft| {
         [everybody, audience]
             .iter()
-            .any(|of| taken.contains(&(*of, &*draft.name)))
+            .any(|key| covered.contains(&(*key, &*draft.name)))
     };
-    let has_new = !drafts.iter().all(is_taken);
-    taken.extend(drafts.iter().map(|draft| (audience, &*draft.name)));
+    let has_new = !drafts.iter().all(is_covered);
+    covered.extend(drafts.iter().map(|draft| (audience, &*draft.name)));
     has_new
 }
 
 impl<'a> Converter<'_, 'a> {
     /// Writes the rules, and the sync mode of all of them or of each.
-    pub(super) fn put_rules(&self, document: &mut Item, policies: Policies) {
-        let mut names = Names::default();
-        let rules = LIMITING.into_iter().flat_map(|kind| self.rules(kind, &mut names));
+    pub(super) fn put_rules(&self, document: &mut Item, policies: PolicyMapping) {
+        let mut names = UniqueNames::default();
+        let rules = LIMIT_PLUGINS.into_iter().flat_map(|kind| self.rules(kind, &mut names));
         let mut rules: Vec<Rule> = rules.collect();
         let Some(first) = rules.first().map(|rule| rule.mode) else {
             return;
         };
         match policies {
-            Policies::Replaced => {}
-            Policies::Followed if rules.iter().all(|rule| rule.mode == first) => {
+            PolicyMapping::Replaced => {}
+            PolicyMapping::Followed if rules.iter().all(|rule| rule.mode == first) => {
                 let mut sync = Item::section(document.origin());
                 sync.set("mode", first);
                 document.put("sync", sync);
             }
-            Policies::Followed => rules.iter_mut().for_each(|rule| rule.item.set("mode", rule.mode)),
+            PolicyMapping::Followed => rules.iter_mut().for_each(|rule| rule.item.set("mode", rule.mode)),
         }
         let rules = Item::list(document.origin(), rules.into_iter().map(|rule| rule.item));
         document.put("rules", rules);
@@ -54,42 +54,42 @@ impl<'a> Converter<'_, 'a> {
 
     /// The rules that plugins of `kind` are. Kong runs one of them for each request; where some are for consumers, the
     /// order says which.
-    fn rules(&self, kind: &'static str, names: &mut Names) -> Vec<Rule> {
+    fn rules(&self, kind: &'static str, names: &mut UniqueNames) -> Vec<Rule> {
         let model = self.model;
         let mut plugins: Vec<_> = model
             .plugins
             .iter()
             .filter(|plugin| plugin.kind == kind)
             .collect();
-        let competes = plugins.iter().any(|plugin| plugin.scope.is_of_consumers());
+        let competes = plugins.iter().any(|plugin| plugin.scope.is_consumer_scoped());
         if competes {
             // Of a consumer's groups Kong asks in the order of their names.
-            let group = |scope: Scope| scope.group.map(|at| model.groups[at].name);
+            let group = |scope: Scope| scope.group.map(|index| model.groups[index].name);
             plugins.sort_by_key(|plugin| (Reverse(plugin.scope.precedence()), group(plugin.scope)));
         }
         let mut shared: Vec<(Rule, Vec<&Plugin<'a>>)> = Vec::new();
-        let mut first_of = HashMap::new();
+        let mut by_namespace = HashMap::new();
         for plugin in plugins {
             let rule = rate_limiting::rule(model, plugin, names, self.notes);
             let first = rule
                 .namespace
                 .as_deref()
-                .map(|name| *first_of.entry(name.to_owned()).or_insert(shared.len()));
-            match first.filter(|at| *at < shared.len()) {
-                Some(at) if shared[at].0.says_the_same(&rule) => shared[at].1.push(plugin),
+                .map(|name| *by_namespace.entry(name.to_owned()).or_insert(shared.len()));
+            match first.filter(|index| *index < shared.len()) {
+                Some(index) if shared[index].0.is_equivalent(&rule) => shared[index].1.push(plugin),
                 other => {
                     if other.is_some() {
                         let problem = "Kong shares this counter with other plugins in the same namespace";
                         let instead = "it is counted separately because their settings differ";
-                        self.notes.differs(&plugin.at, problem, instead);
+                        self.notes.warn(&plugin.location, problem, instead);
                     }
                     shared.push((rule, vec![plugin]));
                 }
             }
         }
-        let mut taken = Taken::new();
-        shared.retain_mut(|(rule, plugins)| self.put_scope(plugins, &mut taken, &mut rule.item));
-        let excludes = competes || shared.iter().any(|(rule, _)| rule.is_two());
+        let mut covered = Coverage::new();
+        shared.retain_mut(|(rule, plugins)| self.put_scope(plugins, &mut covered, &mut rule.item));
+        let excludes = competes || shared.iter().any(|(rule, _)| rule.needs_split());
         let rules = shared.into_iter().map(|(rule, _)| rule);
         let mut rules: Vec<_> = rules.flat_map(|rule| rule.into_rules(names)).collect();
         if excludes && rules.len() > 1 {
@@ -99,30 +99,30 @@ impl<'a> Converter<'_, 'a> {
     }
 
     /// Whether the limit of `plugin` may be the one for requests of `draft`.
-    fn holds(&self, plugin: &Plugin<'_>, draft: &Draft) -> bool {
+    fn applies_to(&self, plugin: &Plugin<'_>, draft: &RouteDraft) -> bool {
         let scope = plugin.scope;
         // This runs for each pair of a plugin and a route, so the cheap checks come first.
         if scope.route.is_some_and(|route| route != draft.route)
             || scope.service.is_some() && scope.service != self.model.routes[draft.route].service
-            || matches!(draft.way, Way::ToHttps(_))
+            || matches!(draft.handling, Handling::ToHttps(_))
         {
             return false;
         }
-        if scope.is_of_consumers() {
-            let mut plugins = self.model.plugins_at(draft.route);
-            return plugins.any(|plugin| AUTHENTICATING.contains(&plugin.kind));
+        if scope.is_consumer_scoped() {
+            let mut plugins = self.model.plugins_for(draft.route);
+            return plugins.any(|plugin| AUTH_PLUGINS.contains(&plugin.kind));
         }
-        let found = self.model.plugin_of(plugin.kind, draft.route);
-        found.is_some_and(|found| found.at == plugin.at)
+        let found = self.model.plugin_for(plugin.kind, draft.route);
+        found.is_some_and(|found| found.location == plugin.location)
     }
 
     /// Says which requests the rule is for that `plugins` are; `false` if there are none, or nearer limits take them all.
-    fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], taken: &mut Taken<'s>, rule: &mut Item) -> bool {
-        let is_held = |draft: &&Draft| plugins.iter().any(|plugin| self.holds(plugin, draft));
-        let held: Vec<_> = self.drafts.iter().filter(is_held).collect();
-        let problem = if held.is_empty() {
+    fn put_scope<'s>(&'s self, plugins: &[&Plugin<'_>], covered: &mut Coverage<'s>, rule: &mut Item) -> bool {
+        let is_matched = |draft: &&RouteDraft| plugins.iter().any(|plugin| self.applies_to(plugin, draft));
+        let matched: Vec<_> = self.drafts.iter().filter(is_matched).collect();
+        let problem = if matched.is_empty() {
             Some("this limit applies to no converted route")
-        } else if !add(taken, plugins, &held) {
+        } else if !add_coverage(covered, plugins, &matched) {
             Some("more specific limits override this one for all requests")
         } else {
             None
@@ -130,26 +130,26 @@ impl<'a> Converter<'_, 'a> {
         if let Some(problem) = problem {
             for plugin in plugins {
                 self.notes
-                    .differs_beside(&plugin.at, problem, "the limit is skipped");
+                    .warn_harmless(&plugin.location, problem, "the limit is skipped");
             }
             return false;
         }
-        if held.len() == self.drafts.len() {
+        if matched.len() == self.drafts.len() {
             return true;
         }
         let service = match plugins {
             [only] => only.scope.service,
             _ => None,
         };
-        let of_service = |draft: &&Draft| self.model.routes[draft.route].service == service;
+        let of_service = |draft: &&RouteDraft| self.model.routes[draft.route].service == service;
         if let Some(upstream) = service.and_then(|service| self.services[service].upstream())
-            && held.iter().all(|draft| self.answer(draft).is_none())
-            && held.len() == self.drafts.iter().filter(of_service).count()
+            && matched.iter().all(|draft| self.direct_response(draft).is_none())
+            && matched.len() == self.drafts.iter().filter(of_service).count()
         {
             rule.set("upstream", &upstream.name);
             return true;
         }
-        match held.as_slice() {
+        match matched.as_slice() {
             [only] => rule.set("route", &only.name),
             several => {
                 let names = several.iter().map(|draft| &draft.name);

@@ -3,21 +3,21 @@
 use weir_config::Origin;
 
 use super::context::Converter;
-use crate::model::{LIMITING, Part, Scope, part};
-use crate::routes::{Draft, Way, path_template};
-use crate::upstreams::Service;
+use crate::model::{LIMIT_PLUGINS, Support, Scope, support};
+use crate::routes::{RouteDraft, Handling, path_template};
+use crate::upstreams::ServiceTarget;
 
 /// What keeps a route closed.
-pub(crate) struct Closure<'m> {
+pub(crate) struct ClosedRoute<'m> {
     pub(crate) origin: &'m Origin,
     /// As a comment above its answer.
-    pub(crate) why: String,
+    pub(crate) reason: String,
     /// What opens it, for the summary.
-    pub(crate) opener: String,
+    pub(crate) remedy: String,
 }
 
 /// Returns the remedy for a plugin that keeps routes closed.
-fn opener(kind: &str) -> String {
+fn remedy_for(kind: &str) -> String {
     let otherwise = "remove the plugin if the routes are safe without it";
     let replacement = match kind {
         "ai-proxy" => "use the provider as the service",
@@ -38,42 +38,42 @@ fn opener(kind: &str) -> String {
 }
 
 /// Returns the reason if a plugin of this `kind` closes its routes.
-fn closing_reason(kind: &str, part: Part) -> Option<String> {
+fn closing_reason(kind: &str, part: Support) -> Option<String> {
     Some(match part {
-        Part::Guard => format!("the access control plugin `{kind}` is not supported"),
-        Part::Answer => format!("the plugin `{kind}` responds instead of the service and is not supported"),
+        Support::AccessControl => format!("the access control plugin `{kind}` is not supported"),
+        Support::Responder => format!("the plugin `{kind}` responds instead of the service and is not supported"),
         _ => return None,
     })
 }
 
 impl<'m> Converter<'m, '_> {
     /// Why nobody may call the route of `draft`, if Weir cannot do of it what Kong does.
-    pub(crate) fn closure(&self, draft: &Draft) -> Option<Closure<'m>> {
+    pub(crate) fn closed_route(&self, draft: &RouteDraft) -> Option<ClosedRoute<'m>> {
         let model = self.model;
-        for plugin in model.plugins_at(draft.route) {
-            if let Some(why) = closing_reason(plugin.kind, part(plugin)) {
-                let (origin, opener) = (&plugin.at.origin, opener(plugin.kind));
-                return Some(Closure { origin, why, opener });
+        for plugin in model.plugins_for(draft.route) {
+            if let Some(reason) = closing_reason(plugin.kind, support(plugin)) {
+                let (origin, remedy) = (&plugin.location.origin, remedy_for(plugin.kind));
+                return Some(ClosedRoute { origin, reason, remedy });
             }
         }
-        if draft.way == Way::Closed
-            && let Some(barrier) = model.barrier_of(draft.route)
+        if draft.handling == Handling::Closed
+            && let Some(blocker) = model.access_plugin(draft.route)
         {
-            let kind = barrier.kind;
-            return Some(Closure {
-                origin: &barrier.at.origin,
-                why: format!("cannot determine which of these requests Kong checks with `{kind}`"),
-                opener: format!(
+            let kind = blocker.kind;
+            return Some(ClosedRoute {
+                origin: &blocker.location.origin,
+                reason: format!("cannot determine which of these requests Kong checks with `{kind}`"),
+                remedy: format!(
                     "unsupported match conditions on a route with `{kind}`: rewrite the conditions"
                 ),
             });
         }
         let transformer = self.transformer(draft.route);
         let plugin = transformer.filter(|plugin| path_template(plugin, draft.only_pattern()).is_err())?;
-        Some(Closure {
-            origin: &plugin.at.origin,
-            why: "the path template is not supported".to_owned(),
-            opener: format!(
+        Some(ClosedRoute {
+            origin: &plugin.location.origin,
+            reason: "the path template is not supported".to_owned(),
+            remedy: format!(
                 "`replace.uri` of `{}`: use a literal path, or captures from a single `paths` entry",
                 plugin.kind
             ),
@@ -82,24 +82,24 @@ impl<'m> Converter<'m, '_> {
 
     /// Says of every plugin that is not converted what that means.
     pub(super) fn report_plugins(&self) {
-        let is_in_force = |scope: Scope| {
+        let is_enabled = |scope: Scope| {
             let of_route = scope.route.and_then(|route| self.model.routes[route].service);
             let mut services = [scope.service, of_route].into_iter().flatten();
-            !services.any(|service| matches!(self.services[service], Service::Disabled))
+            !services.any(|service| matches!(self.services[service], ServiceTarget::Disabled))
         };
         let plugins = self.model.plugins.iter();
-        for plugin in plugins.filter(|plugin| is_in_force(plugin.scope)) {
-            let (kind, at, part) = (plugin.kind, &plugin.at, part(plugin));
+        for plugin in plugins.filter(|plugin| is_enabled(plugin.scope)) {
+            let (kind, at, part) = (plugin.kind, &plugin.location, support(plugin));
             let unsupported = || format!("the plugin `{kind}` is not supported");
             if let Some(problem) = closing_reason(kind, part) {
-                let instead = format!("its routes return 503; {}", opener(kind));
-                self.notes.differs(at, problem, instead);
+                let instead = format!("its routes return 503; {}", remedy_for(kind));
+                self.notes.warn(at, problem, instead);
             }
             match part {
-                Part::Nothing => self
+                Support::Harmless => self
                     .notes
-                    .differs(at, unsupported(), "requests are forwarded without it"),
-                Part::Watch => {
+                    .warn(at, unsupported(), "requests are forwarded without it"),
+                Support::Observer => {
                     let instead = match kind {
                         "prometheus" => "Weir exposes differently named metrics at /metrics on the admin API",
                         "acme" => "configure certificates on the listener, see docs/tls.md",
@@ -108,11 +108,11 @@ impl<'m> Converter<'m, '_> {
                         }
                         _ => "no data is exported, see docs/access-log.md",
                     };
-                    self.notes.differs_beside(at, unsupported(), instead);
+                    self.notes.warn_harmless(at, unsupported(), instead);
                 }
-                Part::Converted if plugin.scope.is_of_consumers() && !LIMITING.contains(&kind) => {
+                Support::Converted if plugin.scope.is_consumer_scoped() && !LIMIT_PLUGINS.contains(&kind) => {
                     let problem = format!("`{kind}` is not supported per consumer");
-                    self.notes.differs(at, problem, "the plugin is skipped");
+                    self.notes.warn(at, problem, "the plugin is skipped");
                 }
                 _ => {}
             }

@@ -3,23 +3,23 @@
 use std::cell::RefCell;
 use std::collections::HashSet;
 
-use weir_config::{At, ConfigError, ConfigErrors, Report};
+use weir_config::{Location, ConfigError, ConfigErrors, ErrorCollector};
 
 use super::substitutions::Substitutions;
 
 /// What a conversion has to say.
 #[derive(Default)]
-pub(crate) struct Notes {
-    errors: Report,
+pub(crate) struct Diagnostics {
+    errors: ErrorCollector,
     findings: RefCell<Vec<ConfigError>>,
     /// The keys of findings that change nothing for a request.
-    beside: RefCell<HashSet<String>>,
+    harmless: RefCell<HashSet<String>>,
     /// The values that come from variables, if these are to remain references.
     pub(crate) substitutions: Substitutions,
 }
 
-impl Notes {
-    pub(crate) fn with(substitutions: Substitutions) -> Self {
+impl Diagnostics {
+    pub(crate) fn new(substitutions: Substitutions) -> Self {
         Self {
             substitutions,
             ..Self::default()
@@ -27,12 +27,12 @@ impl Notes {
     }
 
     /// What is at `at` makes no sense to Kong either.
-    pub(crate) fn wrong(&self, at: &At, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.errors.wrong(at, problem, remedy);
+    pub(crate) fn error(&self, at: &Location, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.errors.error(at, problem, remedy);
     }
 
     /// What is at `at` has no equivalent; `instead` says what happens.
-    pub(crate) fn differs(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
+    pub(crate) fn warn(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
         self.findings.borrow_mut().push(ConfigError {
             origin: at.origin.clone(),
             key: at.key.to_string(),
@@ -42,13 +42,13 @@ impl Notes {
     }
 
     /// The same, where it changes nothing for a request.
-    pub(crate) fn differs_beside(&self, at: &At, problem: impl Into<String>, instead: impl Into<String>) {
-        self.beside.borrow_mut().insert(at.key.to_string());
-        self.differs(at, problem, instead);
+    pub(crate) fn warn_harmless(&self, at: &Location, problem: impl Into<String>, instead: impl Into<String>) {
+        self.harmless.borrow_mut().insert(at.key.to_string());
+        self.warn(at, problem, instead);
     }
 
     /// The findings in the order of the file, and which of them concern requests, or the errors if there are any.
-    pub(crate) fn conclude(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
+    pub(crate) fn finish(self) -> Result<(Vec<ConfigError>, Vec<bool>), ConfigErrors> {
         if let Some(errors) = self.errors.into_errors() {
             return Err(errors);
         }
@@ -59,11 +59,11 @@ impl Notes {
         };
         findings.sort_by(rank);
         findings.dedup();
-        let beside = self.beside.into_inner();
-        let concern = findings
+        let harmless = self.harmless.into_inner();
+        let affects_requests = findings
             .iter()
-            .map(|finding| !beside.contains(&finding.key))
+            .map(|finding| !harmless.contains(&finding.key))
             .collect();
-        Ok((findings, concern))
+        Ok((findings, affects_requests))
     }
 }

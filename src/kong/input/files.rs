@@ -1,26 +1,26 @@
 //! Merges several files into one tree, and extracts a configuration that is embedded in a manifest or a dump.
 
-use weir_config::{Bounds, ConfigError, ConfigErrors, Entry, Node, Value, parse, parse_documents};
+use weir_config::{Bounds, ConfigError, ConfigErrors, MapEntry, Node, Value, parse, parse_documents};
 
 /// Largest of Kong's files: an export has every field of every record, and five hundred routes take more than a megabyte.
 pub const KONG_FILE_BYTES_MAX: usize = 32 << 20;
 
-pub(crate) const BOUNDS: Bounds = Bounds {
+pub(crate) const PARSE_LIMITS: Bounds = Bounds {
     bytes: KONG_FILE_BYTES_MAX,
     nodes: 2_000_000,
 };
 
 /// What every file of Kong's has.
-const VERSION: &str = "_format_version";
+const VERSION_KEY: &str = "_format_version";
 
 /// What `sources` say together: their lists one after the other.
 ///
 /// # Errors
 /// One is no YAML, or two say different things of the whole.
-pub(crate) fn merged(sources: &[Source]) -> Result<Node, ConfigErrors> {
-    let mut whole: Option<Node> = None;
+pub(crate) fn merge_files(sources: &[KongFile]) -> Result<Node, ConfigErrors> {
+    let mut root: Option<Node> = None;
     for source in sources {
-        let parsed = parse_documents(&source.name, &source.text, BOUNDS).map_err(|mut error| {
+        let parsed = parse_documents(&source.name, &source.text, PARSE_LIMITS).map_err(|mut error| {
             if source.text.contains("{{") {
                 "the file looks like a template: render it first, for example with `helm template`"
                     .clone_into(&mut error.remedy);
@@ -29,48 +29,48 @@ pub(crate) fn merged(sources: &[Source]) -> Result<Node, ConfigErrors> {
         });
         let mut nodes = Vec::new();
         for document in parsed? {
-            nodes.push(unwrapped(document.root, &source.name)?);
+            nodes.push(extract_config(document.root, &source.name)?);
         }
         // Manifests have other objects beside the one that holds the file.
-        let is_of_kong = |node: &Node| get(node, VERSION).is_some();
-        if nodes.iter().any(is_of_kong) {
-            nodes.retain(is_of_kong);
+        let is_kong_config = |node: &Node| get(node, VERSION_KEY).is_some();
+        if nodes.iter().any(is_kong_config) {
+            nodes.retain(is_kong_config);
         } else {
             nodes.truncate(1);
         }
         for node in nodes {
-            whole = Some(match whole {
+            root = Some(match root {
                 None => node,
-                Some(former) => joined(former, node)?,
+                Some(base) => merge_nodes(base, node)?,
             });
         }
     }
-    match whole {
-        Some(whole) => Ok(whole),
-        None => Ok(parse("kong.yml", "", BOUNDS)?),
+    match root {
+        Some(root) => Ok(root),
+        None => Ok(parse("kong.yml", "", PARSE_LIMITS)?),
     }
 }
 
 /// The configuration in a file that has it inside: Kong's Ingress Controller dumps it under `config`, where the admin API
 /// answers it as a text, and a `ConfigMap` has it as one of its texts.
-fn unwrapped(node: Node, name: &str) -> Result<Node, ConfigErrors> {
-    if get(&node, VERSION).is_some() {
+fn extract_config(node: Node, name: &str) -> Result<Node, ConfigErrors> {
+    if get(&node, VERSION_KEY).is_some() {
         return Ok(node);
     }
-    if let Some(config) = get(&node, "config").filter(|config| get(config, VERSION).is_some()) {
+    if let Some(config) = get(&node, "config").filter(|config| get(config, VERSION_KEY).is_some()) {
         return Ok(config.clone());
     }
     if let Some(Value::Scalar(text)) = get(&node, "config").map(|config| &config.value) {
-        return Ok(parse(&format!("{name}: config"), text, BOUNDS)?);
+        return Ok(parse(&format!("{name}: config"), text, PARSE_LIMITS)?);
     }
     let Some(Value::Map(files)) = get(&node, "data").map(|data| &data.value) else {
         return Ok(node);
     };
-    for Entry { key, node, .. } in files {
+    for MapEntry { key, node, .. } in files {
         if let Value::Scalar(text) = &node.value
-            && text.contains(VERSION)
+            && text.contains(VERSION_KEY)
         {
-            return Ok(parse(&format!("{name}: {key}"), text, BOUNDS)?);
+            return Ok(parse(&format!("{name}: {key}"), text, PARSE_LIMITS)?);
         }
     }
     Ok(node)
@@ -86,9 +86,9 @@ fn get<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
     }
 }
 
-fn joined(mut former: Node, next: Node) -> Result<Node, ConfigErrors> {
-    let (Value::Map(known), Value::Map(entries)) = (&mut former.value, next.value) else {
-        return Ok(former);
+fn merge_nodes(mut base: Node, next: Node) -> Result<Node, ConfigErrors> {
+    let (Value::Map(known), Value::Map(entries)) = (&mut base.value, next.value) else {
+        return Ok(base);
     };
     for entry in entries {
         let Some(same) = known.iter_mut().find(|known| known.key == entry.key) else {
@@ -97,7 +97,7 @@ fn joined(mut former: Node, next: Node) -> Result<Node, ConfigErrors> {
         };
         match (&mut same.node.value, entry.node.value) {
             (Value::List(nodes), Value::List(more)) => nodes.extend(more),
-            (Value::Map(own), Value::Map(more)) => own.extend(more),
+            (Value::Map(existing), Value::Map(more)) => existing.extend(more),
             (value @ Value::Null, more) => *value = more,
             (_, Value::Null) => {}
             (value, more) if *value == more => {}
@@ -112,12 +112,12 @@ fn joined(mut former: Node, next: Node) -> Result<Node, ConfigErrors> {
             }
         }
     }
-    Ok(former)
+    Ok(base)
 }
 
 /// A file of Kong's: what errors call it, and its text.
 #[derive(Clone, Debug)]
-pub struct Source {
+pub struct KongFile {
     /// Its name.
     pub name: String,
     /// What it holds.

@@ -12,10 +12,10 @@ mod placeholders;
 mod record;
 mod substitutions;
 
-pub(crate) use diagnostics::Notes;
-pub(crate) use files::merged;
-pub use files::{KONG_FILE_BYTES_MAX, Source};
-pub(crate) use placeholders::{fill, forbid_vaults};
+pub(crate) use diagnostics::Diagnostics;
+pub(crate) use files::merge_files;
+pub use files::{KONG_FILE_BYTES_MAX, KongFile};
+pub(crate) use placeholders::{substitute, forbid_vaults};
 pub(crate) use record::{Defaults, Record};
 pub use substitutions::Variables;
 pub(crate) use substitutions::{Encoding, Substitutions};

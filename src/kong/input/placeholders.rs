@@ -8,19 +8,19 @@ use std::sync::{Arc, LazyLock};
 
 use regex::{Captures, Regex};
 use weir_config::document::Secret;
-use weir_config::{Entry, Node, Origin, Value, parse, shown};
+use weir_config::{MapEntry, Node, Origin, Value, parse, shown};
 
-use super::files::BOUNDS;
-use super::substitutions::{Span, Substitutions, Variables};
+use super::files::PARSE_LIMITS;
+use super::substitutions::{VariableSpan, Substitutions, Variables};
 
 /// Begins the text of a value that is not known.
-const UNFILLED: char = '\0';
+const UNRESOLVED_MARKER: char = '\0';
 
 /// Begins a vault reference that cannot be resolved, whatever the environment has.
-const FORBIDDEN: &str = "\0\0";
+const FORBIDDEN_MARKER: &str = "\0\0";
 
 /// Keys whose texts are programs, or bodies of responses, and may have any signs.
-const VERBATIM: [&str; 14] = [
+const VERBATIM_KEYS: [&str; 14] = [
     "access",
     "body",
     "body_filter",
@@ -38,7 +38,7 @@ const VERBATIM: [&str; 14] = [
 ];
 
 /// `${{ env "NAME" }}`, `{vault://env/NAME}`, `${NAME}` with or without `:-OTHERWISE`, `$NAME`.
-static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
+static VARIABLE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x)
         \$\{\{ [\ \t]* env [\ \t]+ ["'](?<deck>[A-Za-z_][A-Za-z0-9_]*)["'] [\ \t]* \}\}
         | \{vault://env/(?<vault>[A-Za-z_][A-Za-z0-9_-]*)\}
@@ -48,24 +48,24 @@ static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// What else is filled in by others.
-static TEMPLATE: LazyLock<Regex> = LazyLock::new(|| {
+static TEMPLATE_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"\$\{\{|\{vault://[^}]*\}|\{\{[^}]*\}\}|<%=?[^%]*%>|(?-u:\b)__[A-Z][A-Z0-9_]*__(?-u:\b)";
     Regex::new(pattern).expect("a valid pattern")
 });
 
 /// Fills in what `variables` has in every text of `node`. What is not there is marked, and told of by who reads it.
-pub(crate) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
+pub(crate) fn substitute(root: &mut Node, variables: Variables<'_>) -> Substitutions {
     let mut substitutions = Substitutions::default();
     for_each_text(root, &mut |node, text| {
-        let Some(filled) = filled(text, variables) else {
+        let Some(expanded) = expand(text, variables) else {
             return;
         };
-        let is_alone = VARIABLE.find(text).is_some_and(|found| found.len() == text.len());
-        if let Some(list) = list(&filled).filter(|_| is_alone) {
-            node.value = at(&node.origin, list);
+        let is_alone = VARIABLE_PATTERN.find(text).is_some_and(|found| found.len() == text.len());
+        if let Some(list) = parse_list(&expanded).filter(|_| is_alone) {
+            node.value = with_origin(&node.origin, list);
             let spans = spans(text, variables);
             for_each_text(node, &mut |_, element| {
-                let whole = |span: &Span| Span {
+                let whole = |span: &VariableSpan| VariableSpan {
                     range: 0..element.len(),
                     ..span.clone()
                 };
@@ -73,11 +73,11 @@ pub(crate) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
             });
             return;
         }
-        let filled = Arc::<str>::from(filled);
-        if !filled.starts_with(UNFILLED) {
-            substitutions.record(&filled, spans(text, variables));
+        let expanded = Arc::<str>::from(expanded);
+        if !expanded.starts_with(UNRESOLVED_MARKER) {
+            substitutions.record(&expanded, spans(text, variables));
         }
-        node.value = Value::Scalar(filled);
+        node.value = Value::Scalar(expanded);
     });
     substitutions
 }
@@ -87,7 +87,7 @@ pub(crate) fn fill(root: &mut Node, variables: Variables<'_>) -> Substitutions {
 pub(crate) fn forbid_vaults(root: &mut Node) {
     for_each_text(root, &mut |node, text| {
         if text.starts_with("{vault://") && text.ends_with('}') {
-            node.value = Value::Scalar(format!("{FORBIDDEN}{text}").into());
+            node.value = Value::Scalar(format!("{FORBIDDEN_MARKER}{text}").into());
         }
     });
 }
@@ -102,7 +102,7 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
         }
         Value::List(nodes) => nodes.iter_mut().for_each(|node| for_each_text(node, visit)),
         Value::Map(entries) => {
-            let is_read = |entry: &&mut Entry| !VERBATIM.contains(&&*entry.key) || !is_text(&entry.node);
+            let is_read = |entry: &&mut MapEntry| !VERBATIM_KEYS.contains(&&*entry.key) || !is_text(&entry.node);
             let read = entries.iter_mut().filter(is_read);
             read.for_each(|entry| for_each_text(&mut entry.node, visit));
         }
@@ -110,14 +110,14 @@ fn for_each_text(node: &mut Node, visit: &mut dyn FnMut(&mut Node, &Arc<str>)) {
 }
 
 /// Returns the position of each variable of `text` in the filled text.
-fn spans(text: &str, variables: Variables<'_>) -> Vec<Span> {
+fn spans(text: &str, variables: Variables<'_>) -> Vec<VariableSpan> {
     let (mut read, mut written) = (0, 0);
-    let spans = VARIABLE.captures_iter(text).map(|found| {
-        let (name, _) = variable(&found);
+    let spans = VARIABLE_PATTERN.captures_iter(text).map(|found| {
+        let (name, _) = parse_variable(&found);
         let start = written + (found.get_match().start() - read);
         read = found.get_match().end();
-        written = start + value(&found, variables).map_or(0, |value| value.len());
-        Span {
+        written = start + lookup_value(&found, variables).map_or(0, |value| value.len());
+        VariableSpan {
             range: start..written,
             value: variables(&name).and_then(|value| Secret::value_of_variable(&value)),
             variable: name,
@@ -130,22 +130,22 @@ fn spans(text: &str, variables: Variables<'_>) -> Vec<Span> {
 }
 
 /// The list that `text` is: `envsubst` fills in what YAML reads afterwards, so a variable may hold one.
-fn list(text: &str) -> Option<Value> {
+fn parse_list(text: &str) -> Option<Value> {
     let is_list = text.starts_with('[') && text.ends_with(']');
-    let parsed = is_list.then(|| parse("", text, BOUNDS).ok())??;
+    let parsed = is_list.then(|| parse("", text, PARSE_LIMITS).ok())??;
     Some(parsed.value).filter(|value| matches!(value, Value::List(_)))
 }
 
-/// `value` with all that it holds at `origin`.
-fn at(origin: &Origin, value: Value) -> Value {
+/// `lookup_value` with all that it holds at `origin`.
+fn with_origin(origin: &Origin, value: Value) -> Value {
     let moved = |node: Node| Node {
-        value: at(origin, node.value),
+        value: with_origin(origin, node.value),
         origin: origin.clone(),
     };
     match value {
         Value::List(nodes) => Value::List(nodes.into_iter().map(moved).collect()),
         Value::Map(entries) => {
-            let moved = |entry: Entry| Entry {
+            let moved = |entry: MapEntry| MapEntry {
                 node: moved(entry.node),
                 key_origin: origin.clone(),
                 ..entry
@@ -166,7 +166,7 @@ fn is_text(node: &Node) -> bool {
 }
 
 /// The variable that `found` names, and what else helps where it is not set.
-fn variable(found: &Captures<'_>) -> (String, &'static str) {
+fn parse_variable(found: &Captures<'_>) -> (String, &'static str) {
     let named = |kind| found.name(kind).map(|name| name.as_str());
     if let Some(name) = named("vault") {
         return (
@@ -183,35 +183,35 @@ fn variable(found: &Captures<'_>) -> (String, &'static str) {
 }
 
 /// What stands for `found`: `:-` has something else for a variable that is empty, `-` for one that is not set.
-fn value(found: &Captures<'_>, variables: Variables<'_>) -> Option<String> {
+fn lookup_value(found: &Captures<'_>, variables: Variables<'_>) -> Option<String> {
     let otherwise = found.name("otherwise").map(|otherwise| otherwise.as_str());
-    let is_enough = |value: &String| !value.is_empty() || otherwise.is_none() || !found[0].contains(":-");
-    let set = variables(&variable(found).0).filter(is_enough);
+    let is_usable = |value: &String| !value.is_empty() || otherwise.is_none() || !found[0].contains(":-");
+    let set = variables(&parse_variable(found).0).filter(is_usable);
     set.or(otherwise.map(str::to_owned))
 }
 
 /// `None` where there is nothing to fill in.
-fn filled(text: &str, variables: Variables<'_>) -> Option<String> {
+fn expand(text: &str, variables: Variables<'_>) -> Option<String> {
     if !text.contains(['$', '{', '<']) && !text.contains("__") {
         return None;
     }
     // What is left besides variables: a space keeps apart what stood around them.
-    let left = VARIABLE.replace_all(text, |found: &Captures<'_>| match value(found, variables) {
+    let left = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| match lookup_value(found, variables) {
         Some(_) => " ".to_owned(),
         None => found[0].to_owned(),
     });
-    if VARIABLE.is_match(&left) || TEMPLATE.is_match(&left) {
-        return Some(format!("{UNFILLED}{left}"));
+    if VARIABLE_PATTERN.is_match(&left) || TEMPLATE_PATTERN.is_match(&left) {
+        return Some(format!("{UNRESOLVED_MARKER}{left}"));
     }
-    let whole = VARIABLE.replace_all(text, |found: &Captures<'_>| {
-        value(found, variables).unwrap_or_default()
+    let whole = VARIABLE_PATTERN.replace_all(text, |found: &Captures<'_>| {
+        lookup_value(found, variables).unwrap_or_default()
     });
     (whole != text).then(|| whole.into_owned())
 }
 
 /// What is missing of `text`, as its problem and its remedy; `None` where it is whole.
-pub(crate) fn missing(text: &str) -> Option<(String, String)> {
-    if let Some(reference) = text.strip_prefix(FORBIDDEN) {
+pub(crate) fn unresolved_error(text: &str) -> Option<(String, String)> {
+    if let Some(reference) = text.strip_prefix(FORBIDDEN_MARKER) {
         return Some((
             format!(
                 "the vault reference `{}` is not supported in Kubernetes resources",
@@ -220,11 +220,11 @@ pub(crate) fn missing(text: &str) -> Option<(String, String)> {
             "put the value in a Secret".to_owned(),
         ));
     }
-    let text = text.strip_prefix(UNFILLED)?;
+    let text = text.strip_prefix(UNRESOLVED_MARKER)?;
     let (mut placeholders, mut names) = (Vec::new(), Vec::new());
     let mut otherwise = "";
-    for found in VARIABLE.captures_iter(text) {
-        let (name, remedy) = variable(&found);
+    for found in VARIABLE_PATTERN.captures_iter(text) {
+        let (name, remedy) = parse_variable(&found);
         let (placeholder, name) = (format!("`{}`", shown(&found[0])), format!("`{name}`"));
         if !names.contains(&name) {
             placeholders.push(placeholder);
@@ -234,7 +234,7 @@ pub(crate) fn missing(text: &str) -> Option<(String, String)> {
     }
     Some(match names.as_slice() {
         [] => {
-            let template = TEMPLATE.find(text).map_or("", |found| found.as_str());
+            let template = TEMPLATE_PATTERN.find(text).map_or("", |found| found.as_str());
             let remedy = if template.starts_with("{vault:") {
                 "replace it with the value or with `{vault://env/NAME}`: only the environment vault is \
                  supported"
@@ -280,7 +280,7 @@ mod tests {
             ("${EMPTY:-8000}${EMPTY-8000}", "8000"),
             ("$EMPTY", ""),
         ] {
-            assert_eq!(filled(text, &known).as_deref(), Some(expected), "{text}");
+            assert_eq!(expand(text, &known).as_deref(), Some(expected), "{text}");
         }
         for text in [
             "plain",
@@ -294,7 +294,7 @@ mod tests {
             "__init__",
             "<b>",
         ] {
-            assert_eq!(filled(text, &known), None, "{text}");
+            assert_eq!(expand(text, &known), None, "{text}");
         }
     }
 
@@ -337,20 +337,20 @@ mod tests {
                 "render the template first",
             ),
         ] {
-            let left = filled(text, &|_| None).unwrap();
-            let (said, done) = missing(&left).unwrap();
+            let left = expand(text, &|_| None).unwrap();
+            let (said, done) = unresolved_error(&left).unwrap();
             assert!(
                 said.starts_with(problem) && done.starts_with(remedy),
                 "{text}: {said}; {done}"
             );
         }
-        let left = filled("http://$API_KEY:$PORT/${STAGE}/$PORT", &known).unwrap();
-        let (said, done) = missing(&left).unwrap();
+        let left = expand("http://$API_KEY:$PORT/${STAGE}/$PORT", &known).unwrap();
+        let (said, done) = unresolved_error(&left).unwrap();
         assert_eq!(said, "unresolved placeholders `$PORT`, `${STAGE}`");
         assert!(
             done.starts_with("set the variables `PORT`, `STAGE`, or run"),
             "{done}"
         );
-        assert_eq!(missing("plain"), None);
+        assert_eq!(unresolved_error("plain"), None);
     }
 }

@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use weir_config::{At, Entry, KeyPath, Node, Value, did_you_mean, shown};
+use weir_config::{Location, MapEntry, KeyPath, Node, Value, did_you_mean, shown};
 
-use super::diagnostics::Notes;
-use super::placeholders::missing;
+use super::diagnostics::Diagnostics;
+use super::placeholders::unresolved_error;
 
 /// Fields that name, date or group a record, and change nothing about what it does.
-const WITHOUT_EFFECT: [&str; 8] = [
+const METADATA_FIELDS: [&str; 8] = [
     "id",
     "ws_id",
     "tags",
@@ -23,8 +23,8 @@ const WITHOUT_EFFECT: [&str; 8] = [
 ];
 
 /// What is under `key`; null is nothing.
-fn find<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
-    let is = |entry: &&Entry| *entry.key == *key && entry.node.value != Value::Null;
+fn find<'a>(entries: &'a [MapEntry], key: &str) -> Option<&'a MapEntry> {
+    let is = |entry: &&MapEntry| *entry.key == *key && entry.node.value != Value::Null;
     entries.iter().find(is)
 }
 
@@ -39,27 +39,27 @@ fn elements(node: &Node) -> &[Node] {
 /// One record of the file.
 pub(crate) struct Record<'a> {
     /// Where it is.
-    pub(crate) at: At,
-    entries: &'a [Entry],
+    pub(crate) location: Location,
+    entries: &'a [MapEntry],
     /// What holds where it says nothing.
     defaults: Option<Defaults<'a>>,
-    known: RefCell<Vec<&'a str>>,
-    pub(crate) notes: &'a Notes,
+    read_keys: RefCell<Vec<&'a str>>,
+    pub(crate) notes: &'a Diagnostics,
 }
 
 /// What the file says once for all records of a kind.
 #[derive(Clone)]
 pub(crate) struct Defaults<'a> {
-    at: At,
-    entries: &'a [Entry],
+    location: Location,
+    entries: &'a [MapEntry],
 }
 
 impl Defaults<'_> {
     /// Returns the mapping under `key`.
     pub(crate) fn child(&self, key: &str) -> Option<Self> {
-        let at = self.at.child(key);
+        let at = self.location.child(key);
         match &find(self.entries, key)?.node.value {
-            Value::Map(entries) => Some(Self { at, entries }),
+            Value::Map(entries) => Some(Self { location: at, entries }),
             _ => None,
         }
     }
@@ -67,39 +67,39 @@ impl Defaults<'_> {
 
 impl<'a> Record<'a> {
     /// Opens `node`; what is no record is reported, and read as an empty one.
-    pub(crate) fn open(node: &'a Node, key: KeyPath, notes: &'a Notes) -> Self {
+    pub(crate) fn new(node: &'a Node, key: KeyPath, notes: &'a Diagnostics) -> Self {
         let at = node.at(key);
         let entries = match &node.value {
             Value::Map(entries) => entries.as_slice(),
             Value::Null => &[],
             Value::Scalar(_) | Value::List(_) => {
                 let problem = format!("expected a mapping, found {}", node.kind());
-                notes.wrong(&at, problem, "use `key: value` lines");
+                notes.error(&at, problem, "use `key: value` lines");
                 &[]
             }
         };
         // Kong's reader goes by the last, decK refuses it. Nobody has to choose where both say the same.
         let mut seen = HashMap::new();
-        let differs = |entry: &&'a Entry| match seen.insert(&*entry.key, &entry.node.value) {
-            Some(former) => *former != entry.node.value,
+        let conflicts = |entry: &&'a MapEntry| match seen.insert(&*entry.key, &entry.node.value) {
+            Some(previous) => *previous != entry.node.value,
             None => false,
         };
-        for twice in entries.iter().filter(differs) {
+        for twice in entries.iter().filter(conflicts) {
             let mut at = at.child(&twice.key);
             at.origin = twice.key_origin.clone();
-            notes.wrong(&at, "duplicate key", "remove one of them");
+            notes.error(&at, "duplicate key", "remove one of them");
         }
         Self {
-            at,
+            location: at,
             entries,
             defaults: None,
-            known: RefCell::new(WITHOUT_EFFECT.to_vec()),
+            read_keys: RefCell::new(METADATA_FIELDS.to_vec()),
             notes,
         }
     }
 
     /// The same, for which `defaults` hold where it says nothing.
-    pub(crate) fn with(self, defaults: &Defaults<'a>) -> Self {
+    pub(crate) fn with_defaults(self, defaults: &Defaults<'a>) -> Self {
         Self {
             defaults: Some(defaults.clone()),
             ..self
@@ -109,34 +109,34 @@ impl<'a> Record<'a> {
     /// What it says, as defaults for other records.
     pub(crate) fn to_defaults(&self) -> Defaults<'a> {
         Defaults {
-            at: self.at.clone(),
+            location: self.location.clone(),
             entries: self.entries,
         }
     }
 
     /// What is under `key`, or holds there by default; null is nothing.
-    fn entry(&self, key: &str) -> Option<&'a Entry> {
-        let own = find(self.entries, key);
-        own.or_else(|| find(self.defaults.as_ref()?.entries, key))
+    fn entry(&self, key: &str) -> Option<&'a MapEntry> {
+        let explicit = find(self.entries, key);
+        explicit.or_else(|| find(self.defaults.as_ref()?.entries, key))
     }
 
     /// Where `key` is, or would be.
-    pub(crate) fn at_of(&self, key: &str) -> At {
-        let origin = self.entry(key).map_or(&self.at.origin, |entry| &entry.key_origin);
-        At {
+    pub(crate) fn location_of(&self, key: &str) -> Location {
+        let origin = self.entry(key).map_or(&self.location.origin, |entry| &entry.key_origin);
+        Location {
             origin: origin.clone(),
-            key: self.at.child(key).key,
+            key: self.location.child(key).key,
         }
     }
 
     /// Reports an error in the field `key`.
-    pub(crate) fn wrong(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
-        self.notes.wrong(&self.at_of(key), problem, remedy);
+    pub(crate) fn error(&self, key: &str, problem: impl Into<String>, remedy: impl Into<String>) {
+        self.notes.error(&self.location_of(key), problem, remedy);
     }
 
     /// Reports that the field `key` has no equivalent; `instead` describes Weir's behavior.
-    pub(crate) fn differs(&self, key: &str, problem: impl Into<String>, instead: impl Into<String>) {
-        self.notes.differs(&self.at_of(key), problem, instead);
+    pub(crate) fn warn(&self, key: &str, problem: impl Into<String>, instead: impl Into<String>) {
+        self.notes.warn(&self.location_of(key), problem, instead);
     }
 
     /// Returns the elements of the list under `key`.
@@ -146,7 +146,7 @@ impl<'a> Record<'a> {
 
     /// What is under `key`; nothing where it is null.
     fn node(&self, key: &'static str) -> Option<&'a Node> {
-        self.known.borrow_mut().push(key);
+        self.read_keys.borrow_mut().push(key);
         self.entry(key).map(|entry| &entry.node)
     }
 
@@ -156,25 +156,25 @@ impl<'a> Record<'a> {
     }
 
     /// Whether anything is said under `key`.
-    pub(crate) fn is_given(&self, key: &'static str) -> bool {
+    pub(crate) fn is_set(&self, key: &'static str) -> bool {
         self.node(key).is_some_and(|node| !node.is_empty_list())
     }
 
     /// A single value.
     pub(crate) fn text(&self, key: &'static str) -> Option<&'a str> {
         let node = self.node(key)?;
-        self.single(node, &self.at_of(key))
+        self.scalar(node, &self.location_of(key))
     }
 
-    fn single(&self, node: &'a Node, at: &At) -> Option<&'a str> {
+    fn scalar(&self, node: &'a Node, at: &Location) -> Option<&'a str> {
         match &node.value {
-            Value::Scalar(text) => match missing(text) {
+            Value::Scalar(text) => match unresolved_error(text) {
                 None => {
-                    self.notes.substitutions.note_read(text, at);
+                    self.notes.substitutions.record_read(text, at);
                     Some(text)
                 }
                 Some((problem, remedy)) => {
-                    self.notes.wrong(at, problem, remedy);
+                    self.notes.error(at, problem, remedy);
                     None
                 }
             },
@@ -187,37 +187,37 @@ impl<'a> Record<'a> {
                     }
                     _ => "",
                 };
-                self.notes.wrong(at, problem, remedy);
+                self.notes.error(at, problem, remedy);
                 None
             }
         }
     }
 
     /// A value of some type, such as a number; `what` names it in errors.
-    pub(crate) fn value<T: FromStr>(&self, key: &'static str, what: &str) -> Option<T> {
+    pub(crate) fn parse<T: FromStr>(&self, key: &'static str, type_name: &str) -> Option<T> {
         let text = self.text(key)?;
         let parsed = text.parse().ok();
         if parsed.is_none() {
-            let problem = format!("invalid {what} `{}`", shown(text));
-            self.wrong(key, problem, "");
+            let problem = format!("invalid {type_name} `{}`", shown(text));
+            self.error(key, problem, "");
         }
         parsed
     }
 
     /// `true` or `false`, in any of the words that Kong's reader of YAML takes.
     pub(crate) fn flag(&self, key: &'static str, default: bool) -> bool {
-        self.switch(key).unwrap_or(default)
+        self.optional_flag(key).unwrap_or(default)
     }
 
     /// The same, without a default.
-    pub(crate) fn switch(&self, key: &'static str) -> Option<bool> {
+    pub(crate) fn optional_flag(&self, key: &'static str) -> Option<bool> {
         let text = self.text(key)?;
         match text.to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "y" => Some(true),
             "false" | "no" | "off" | "n" => Some(false),
             _ => {
                 let problem = format!("invalid value `{}`: expected `true` or `false`", shown(text));
-                self.wrong(key, problem, "");
+                self.error(key, problem, "");
                 None
             }
         }
@@ -225,76 +225,76 @@ impl<'a> Record<'a> {
 
     /// A list of single values, or one alone.
     pub(crate) fn texts(&self, key: &'static str) -> Vec<&'a str> {
-        self.singles(self.nodes(key), &self.at_of(key))
+        self.scalars(self.nodes(key), &self.location_of(key))
     }
 
-    fn singles(&self, nodes: &'a [Node], at: &At) -> Vec<&'a str> {
-        nodes.iter().filter_map(|node| self.single(node, at)).collect()
+    fn scalars(&self, nodes: &'a [Node], at: &Location) -> Vec<&'a str> {
+        nodes.iter().filter_map(|node| self.scalar(node, at)).collect()
     }
 
     /// The same, without those in which something is not filled in; `instead` says what happens then.
-    pub(crate) fn known_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
+    pub(crate) fn resolved_texts(&self, key: &'static str, instead: &str) -> Vec<&'a str> {
         let nodes = self.nodes(key);
         let known = nodes.iter().filter_map(|node| match &node.value {
-            Value::Scalar(text) if missing(text).is_some() => {
-                let (problem, remedy) = missing(text).unwrap_or_default();
-                let at = node.at(self.at.child(key).key);
-                self.notes.differs(&at, problem, format!("{instead}: {remedy}"));
+            Value::Scalar(text) if unresolved_error(text).is_some() => {
+                let (problem, remedy) = unresolved_error(text).unwrap_or_default();
+                let at = node.at(self.location.child(key).key);
+                self.notes.warn(&at, problem, format!("{instead}: {remedy}"));
                 None
             }
-            _ => self.single(node, &self.at_of(key)),
+            _ => self.scalar(node, &self.location_of(key)),
         });
         known.collect()
     }
 
     /// The record under `key`; an empty one if there is none.
     pub(crate) fn record(&self, key: &'static str) -> Record<'a> {
-        let path = self.at.child(key).key;
+        let path = self.location.child(key).key;
         let Some(node) = self.node(key) else {
             return Record {
-                at: self.at_of(key),
+                location: self.location_of(key),
                 entries: &[],
                 defaults: None,
-                known: RefCell::default(),
+                read_keys: RefCell::default(),
                 notes: self.notes,
             };
         };
         let defaults = self.defaults.as_ref().filter(|_| self.has(key));
         Record {
             defaults: defaults.and_then(|defaults| defaults.child(key)),
-            ..Record::open(node, path, self.notes)
+            ..Record::new(node, path, self.notes)
         }
     }
 
     /// The records of the list `key`.
     pub(crate) fn records(&self, key: &'static str) -> Vec<Record<'a>> {
-        let path = self.at.child(key).key;
+        let path = self.location.child(key).key;
         let Some(node) = self.node(key) else {
             return Vec::new();
         };
         let Value::List(nodes) = &node.value else {
             let problem = format!("expected a list, found {}", node.kind());
             let remedy = "start each item with `- `";
-            self.wrong(key, problem, remedy);
+            self.error(key, problem, remedy);
             return Vec::new();
         };
         let numbered = nodes.iter().enumerate();
         numbered
-            .map(|(index, node)| Record::open(node, path.element(index), self.notes))
+            .map(|(index, node)| Record::new(node, path.element(index), self.notes))
             .collect()
     }
 
     /// The names of a record whose keys are data, each with the texts under it.
-    pub(crate) fn named_texts(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
+    pub(crate) fn text_map(&self, key: &'static str) -> Vec<(&'a str, Vec<&'a str>)> {
         let record = self.record(key);
-        let texts = |entry: &'a Entry| self.singles(elements(&entry.node), &record.at);
-        let entries: &'a [Entry] = record.entries;
+        let texts = |entry: &'a MapEntry| self.scalars(elements(&entry.node), &record.location);
+        let entries: &'a [MapEntry] = record.entries;
         entries.iter().map(|entry| (&*entry.key, texts(entry))).collect()
     }
 
     /// What another record is named by: its name or id, alone or in a record of its own.
     pub(crate) fn reference(&self, key: &'static str) -> Option<&'a str> {
-        let is_record = |entry: &&Entry| *entry.key == *key && matches!(entry.node.value, Value::Map(_));
+        let is_record = |entry: &&MapEntry| *entry.key == *key && matches!(entry.node.value, Value::Map(_));
         if self.entries.iter().any(|entry| is_record(&entry)) {
             return self.record(key).name();
         }
@@ -302,25 +302,25 @@ impl<'a> Record<'a> {
     }
 
     /// Reads fields that say how Kong does what Weir does anyway, and need no word.
-    pub(crate) fn pass_over(&self, keys: &[&'static str]) {
-        self.known.borrow_mut().extend(keys);
+    pub(crate) fn ignore(&self, keys: &[&'static str]) {
+        self.read_keys.borrow_mut().extend(keys);
     }
 
     /// Reads the fields under which a file keeps what others refer to by YAML's aliases.
-    pub(crate) fn pass_over_anchors(&self) {
-        let entries: &'a [Entry] = self.entries;
+    pub(crate) fn ignore_anchors(&self) {
+        let entries: &'a [MapEntry] = self.entries;
         let names = entries.iter().map(|entry| &*entry.key);
         let anchors = names.filter(|name| name.starts_with(['_', '.']) || name.starts_with("x-"));
-        self.known.borrow_mut().extend(anchors);
+        self.read_keys.borrow_mut().extend(anchors);
     }
 
     /// The names or ids of a list whose elements are texts, or records that have them.
     pub(crate) fn references(&self, key: &'static str) -> Vec<&'a str> {
         let nodes = self.nodes(key);
-        let path = self.at.child(key).key;
+        let path = self.location.child(key).key;
         let reference = |(index, node): (usize, &'a Node)| match &node.value {
-            Value::Map(_) => Record::open(node, path.element(index), self.notes).name(),
-            _ => self.single(node, &self.at_of(key)),
+            Value::Map(_) => Record::new(node, path.element(index), self.notes).name(),
+            _ => self.scalar(node, &self.location_of(key)),
         };
         nodes.iter().enumerate().filter_map(reference).collect()
     }
@@ -332,42 +332,42 @@ impl<'a> Record<'a> {
     }
 
     /// Fields of Kong's that Weir has nothing for, and that keep nobody out.
-    pub(crate) fn lacks(&self, keys: &[&'static str]) {
+    pub(crate) fn warn_unsupported(&self, keys: &[&'static str]) {
         for key in keys {
-            if self.is_given(key) {
-                self.differs(key, "not supported", "ignored");
+            if self.is_set(key) {
+                self.warn(key, "not supported", "ignored");
             }
         }
     }
 
     /// Refuses what nobody asked for, as Kong does: what was meant by it may keep callers out.
-    pub(crate) fn finish(&self) {
-        for (at, name) in self.unread() {
-            let known = self.known.borrow();
+    pub(crate) fn reject_unknown(&self) {
+        for (at, name) in self.unread_fields() {
+            let known = self.read_keys.borrow();
             let mut remedy = did_you_mean(&name, known.iter().copied());
             if remedy.is_empty() {
                 remedy = "remove it, it is not a Kong 3.9 field either".to_owned();
             }
             let problem = format!("unknown field `{}`", shown(&name));
-            self.notes.wrong(&at, problem, remedy);
+            self.notes.error(&at, problem, remedy);
         }
     }
 
     /// What nobody asked for, and where.
-    fn unread(&self) -> Vec<(At, Arc<str>)> {
-        let known = self.known.borrow();
-        let is_unread = |entry: &&Entry| {
+    fn unread_fields(&self) -> Vec<(Location, Arc<str>)> {
+        let known = self.read_keys.borrow();
+        let is_unread = |entry: &&MapEntry| {
             let is_known = known.iter().any(|known| **known == *entry.key);
             !is_known && !entry.node.is_empty_list()
         };
         let defaults = self
             .defaults
             .iter()
-            .map(|defaults| (&defaults.at, defaults.entries));
-        let places = [(&self.at, self.entries)].into_iter().chain(defaults);
-        let unread = places.flat_map(|(at, entries)| {
+            .map(|defaults| (&defaults.location, defaults.entries));
+        let sources = [(&self.location, self.entries)].into_iter().chain(defaults);
+        let unread = sources.flat_map(|(at, entries)| {
             entries.iter().filter(is_unread).map(move |entry| {
-                let at = At {
+                let at = Location {
                     origin: entry.key_origin.clone(),
                     ..at.child(&entry.key)
                 };

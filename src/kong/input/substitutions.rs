@@ -11,13 +11,13 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use weir_config::document::Secret;
-use weir_config::{At, ConfigError, Template};
+use weir_config::{Location, ConfigError, Template};
 
 /// The filled texts of a file. If it is empty, all text is literal.
 #[derive(Default)]
 pub(crate) struct Substitutions {
     /// By the address of the text.
-    texts: BTreeMap<usize, Filled>,
+    texts: BTreeMap<usize, ExpandedText>,
     /// The variables of the file, and the derived ones.
     names: RefCell<HashSet<String>>,
     /// The name of each derived variable, by its source variable and its value.
@@ -25,16 +25,16 @@ pub(crate) struct Substitutions {
     findings: RefCell<Vec<ConfigError>>,
 }
 
-struct Filled {
+struct ExpandedText {
     text: Arc<str>,
-    spans: Vec<Span>,
+    spans: Vec<VariableSpan>,
     /// Set once the converter has read the text.
-    read_at: RefCell<Option<At>>,
+    read_at: RefCell<Option<Location>>,
 }
 
 /// The part of a text that replaced one placeholder.
 #[derive(Clone)]
-pub(crate) struct Span {
+pub(crate) struct VariableSpan {
     pub(crate) range: Range<usize>,
     pub(crate) variable: String,
     /// The text that a reference to the variable yields; `None` if it is blank or unset.
@@ -72,7 +72,7 @@ impl Encoding {
         }
     }
 
-    fn in_words(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::Plain => "",
             Self::Template => ", with `$('$(')` for each `$(`",
@@ -83,35 +83,35 @@ impl Encoding {
 }
 
 impl Substitutions {
-    pub(crate) fn record(&mut self, text: &Arc<str>, spans: Vec<Span>) {
+    pub(crate) fn record(&mut self, text: &Arc<str>, spans: Vec<VariableSpan>) {
         let names = spans.iter().map(|span| span.variable.clone());
         self.names.get_mut().extend(names);
-        let filled = Filled {
+        let expanded = ExpandedText {
             text: Arc::clone(text),
             spans,
             read_at: RefCell::default(),
         };
-        self.texts.insert(text.as_ptr().addr(), filled);
+        self.texts.insert(text.as_ptr().addr(), expanded);
     }
 
     /// Returns the filled text that `slice` borrows from, and its range in that text.
-    fn find(&self, slice: &str) -> Option<(&Filled, Range<usize>)> {
+    fn find(&self, slice: &str) -> Option<(&ExpandedText, Range<usize>)> {
         let address = slice.as_ptr().addr();
-        let (base, filled) = self.texts.range(..=address).next_back()?;
+        let (base, expanded) = self.texts.range(..=address).next_back()?;
         let range = address - base..address - base + slice.len();
-        (range.end <= filled.text.len()).then_some((filled, range))
+        (range.end <= expanded.text.len()).then_some((expanded, range))
     }
 
-    pub(crate) fn note_read(&self, text: &str, at: &At) {
-        if let Some((filled, _)) = self.find(text) {
-            filled.read_at.borrow_mut().get_or_insert_with(|| at.clone());
+    pub(crate) fn record_read(&self, text: &str, at: &Location) {
+        if let Some((expanded, _)) = self.find(text) {
+            expanded.read_at.borrow_mut().get_or_insert_with(|| at.clone());
         }
     }
 
     /// Declares that `slice` reaches the output only through [`Self::secret`].
     pub(crate) fn conceal(&self, slice: &str) {
-        if let Some((filled, range)) = self.find(slice) {
-            filled
+        if let Some((expanded, range)) = self.find(slice) {
+            expanded
                 .spans_in(&range)
                 .for_each(|span| span.is_concealed.set(true));
         }
@@ -125,42 +125,42 @@ impl Substitutions {
         let found = self.find(slice);
         let first = found
             .as_ref()
-            .and_then(|(filled, range)| filled.spans_in(range).next());
-        let (Some((filled, range)), Some(first)) = (&found, first) else {
+            .and_then(|(expanded, range)| expanded.spans_in(range).next());
+        let (Some((expanded, range)), Some(first)) = (&found, first) else {
             return Secret::literal(encoded);
         };
         let (mut secret, mut done, mut is_exact) = (Secret::default(), range.start, true);
-        for span in filled.spans_in(range) {
+        for span in expanded.spans_in(range) {
             let part = span.range.start.max(range.start)..span.range.end.min(range.end);
-            let value = &filled.text[part.clone()];
+            let value = &expanded.text[part.clone()];
             is_exact &= span.value.as_deref() == Some(value) && encoding.is_optional_for(value);
             secret
                 .text
-                .push_str(&encoding.encode(&filled.text[done..part.start]));
+                .push_str(&encoding.encode(&expanded.text[done..part.start]));
             secret.push_variable(&span.variable, &encoding.encode(value));
             done = part.end;
         }
         secret
             .text
-            .push_str(&encoding.encode(&filled.text[done..range.end]));
+            .push_str(&encoding.encode(&expanded.text[done..range.end]));
         if is_exact && secret.text == encoded && secret.is_writable() {
             if encoding == Encoding::Regex {
                 let problem = format!("the output reads `{}` as a regular expression", first.variable);
                 self.report(
-                    filled,
+                    expanded,
                     problem,
                     "escape any special characters in its value".to_owned(),
                 );
             }
             return secret;
         }
-        let name = self.derive(&first.variable, &encoded);
+        let name = self.derive_variable(&first.variable, &encoded);
         self.report(
-            filled,
+            expanded,
             format!("`{}` cannot be used as it is, so the output reads `{name}`", first.variable),
             format!(
                 "set `{name}` to the value of this setting, without any header name, parameter name or path{}",
-                encoding.in_words()
+                encoding.description()
             ),
         );
         let mut secret = Secret::default();
@@ -169,7 +169,7 @@ impl Substitutions {
     }
 
     /// Returns the name of a new variable for a `value` that depends on `variable`.
-    fn derive(&self, variable: &str, value: &str) -> String {
+    fn derive_variable(&self, variable: &str, value: &str) -> String {
         let mut derived = self.derived.borrow_mut();
         let entry = derived.entry((variable.to_owned(), value.to_owned()));
         let name = entry.or_insert_with(|| {
@@ -183,8 +183,8 @@ impl Substitutions {
         name.clone()
     }
 
-    fn report(&self, filled: &Filled, problem: String, remedy: String) {
-        if let Some(at) = &*filled.read_at.borrow() {
+    fn report(&self, expanded: &ExpandedText, problem: String, remedy: String) {
+        if let Some(at) = &*expanded.read_at.borrow() {
             self.findings.borrow_mut().push(ConfigError {
                 origin: at.origin.clone(),
                 key: at.key.to_string(),
@@ -195,38 +195,38 @@ impl Substitutions {
     }
 
     /// Returns the spans that the converter has read, with their text and its place.
-    fn read_spans(&self) -> impl Iterator<Item = (&Filled, At, &Span)> {
+    fn read_spans(&self) -> impl Iterator<Item = (&ExpandedText, Location, &VariableSpan)> {
         let spans = self
             .texts
             .values()
-            .flat_map(|filled| filled.spans.iter().map(move |span| (filled, span)));
-        spans.filter_map(|(filled, span)| Some((filled, filled.read_at.borrow().clone()?, span)))
+            .flat_map(|expanded| expanded.spans.iter().map(move |span| (expanded, span)));
+        spans.filter_map(|(expanded, span)| Some((expanded, expanded.read_at.borrow().clone()?, span)))
     }
 
     /// Returns the variables whose value the output does not depend on.
-    pub(crate) fn only_referenced(&self) -> HashSet<String> {
+    pub(crate) fn optional_variables(&self) -> HashSet<String> {
         let (referenced, needed): (Vec<_>, Vec<_>) = self
             .read_spans()
             .map(|(.., span)| span)
             .partition(|span| span.is_concealed.get() && !span.has_default);
         let names =
-            |spans: Vec<&Span>| -> HashSet<_> { spans.iter().map(|span| span.variable.clone()).collect() };
+            |spans: Vec<&VariableSpan>| -> HashSet<_> { spans.iter().map(|span| span.variable.clone()).collect() };
         &names(referenced) - &names(needed)
     }
 
     /// Reports the variables that do not remain references, and returns all findings. `wrong` receives the place, problem and
     /// remedy for each value that must not be written: that of a vault, and a stand-in for one that `variables` lacks.
-    pub(crate) fn conclude(
+    pub(crate) fn finish(
         &self,
         variables: Variables<'_>,
-        wrong: impl Fn(&At, String, &str),
+        on_error: impl Fn(&Location, String, &str),
     ) -> Vec<ConfigError> {
-        for (filled, at, span) in self.read_spans().filter(|(.., span)| !span.is_concealed.get()) {
+        for (expanded, at, span) in self.read_spans().filter(|(.., span)| !span.is_concealed.get()) {
             let name = &span.variable;
             if span.value.is_some() && variables(name).is_none() {
-                wrong(&at, format!("the variable `{name}` is not set"), "set it");
+                on_error(&at, format!("the variable `{name}` is not set"), "set it");
             } else if span.value.is_some() && span.is_vault {
-                wrong(
+                on_error(
                     &at,
                     format!(
                         "the vault secret `{name}` would be written into the output, because this setting takes no references"
@@ -235,7 +235,7 @@ impl Substitutions {
                 );
             } else {
                 self.report(
-                    filled,
+                    expanded,
                     format!("the current value or default of `{name}` is written into the output"),
                     "convert the file again if it changes".to_owned(),
                 );
@@ -248,11 +248,11 @@ impl Substitutions {
     }
 }
 
-impl Filled {
+impl ExpandedText {
     /// Returns the spans that overlap `range` and can be references.
-    fn spans_in(&self, range: &Range<usize>) -> impl Iterator<Item = &Span> + use<'_> {
+    fn spans_in(&self, range: &Range<usize>) -> impl Iterator<Item = &VariableSpan> + use<'_> {
         let Range { start, end } = *range;
-        let overlaps = move |span: &&Span| span.range.start.max(start) < span.range.end.min(end);
+        let overlaps = move |span: &&VariableSpan| span.range.start.max(start) < span.range.end.min(end);
         self.spans
             .iter()
             .filter(overlaps)

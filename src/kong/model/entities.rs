@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use weir_config::{KeyPath, Node, shown};
 
 use super::plugin::{Plugin, Scope};
-use super::plugin_kinds::{AUTHENTICATING, may_bar};
+use super::plugin_kinds::{AUTH_PLUGINS, may_deny};
 use super::schema::{
-    OF_CONSUMERS, OF_GROUPS, OF_ROUTES, OF_SERVICES, OF_TARGETS, OF_UPSTREAMS, UNMARKED_PATTERNS,
-    WITHOUT_EQUIVALENT, check_version,
+    CONSUMER_KEYS, GROUP_KEYS, ROUTE_KEYS, SERVICE_KEYS, TARGET_KEYS, UPSTREAM_KEYS, LEGACY_VERSIONS,
+    UNSUPPORTED_KEYS, check_version,
 };
-use crate::input::{Defaults, Notes, Record};
+use crate::input::{Defaults, Diagnostics, Record};
 
 /// Plugins that say what others do in the same words, and more.
-const ADVANCED: [(&str, &str); 2] = [
+const ADVANCED_ALIASES: [(&str, &str); 2] = [
     ("request-transformer-advanced", "request-transformer"),
     ("response-transformer-advanced", "response-transformer"),
 ];
@@ -24,7 +24,7 @@ type ScopeField = fn(&mut Scope) -> &mut Option<usize>;
 /// The whole file.
 pub(crate) struct Model<'a> {
     /// Whether a path is a regular expression when it has other characters than a plain one.
-    pub(crate) has_unmarked_patterns: bool,
+    pub(crate) has_implicit_regex: bool,
     /// Whether Kong has written the file, with passwords as it keeps them.
     pub(crate) has_hashed_passwords: bool,
     pub(crate) services: Vec<Entity<'a>>,
@@ -72,7 +72,7 @@ pub(crate) struct Target<'a> {
 impl<'a> Entity<'a> {
     /// A record with these `fields`, and no others.
     fn new(record: Record<'a>, fields: &[&'static str], names: &[&'static str]) -> Self {
-        record.pass_over(fields);
+        record.ignore(fields);
         let id = record.text("id");
         let name = names.iter().find_map(|key| record.text(key));
         Self {
@@ -83,23 +83,23 @@ impl<'a> Entity<'a> {
         }
     }
 
-    fn with(self, defaults: &Defaults<'a>) -> Self {
+    fn with_defaults(self, defaults: &Defaults<'a>) -> Self {
         Self {
-            record: self.record.with(defaults),
+            record: self.record.with_defaults(defaults),
             ..self
         }
     }
 
     /// Whether `reference` is its name or its id.
-    pub(crate) fn is(&self, reference: &str) -> bool {
+    pub(crate) fn matches(&self, reference: &str) -> bool {
         self.name == reference.trim() || self.id == Some(reference)
     }
 }
 
 impl<'a> Model<'a> {
     /// Reads what `root` holds.
-    pub(crate) fn read(root: &'a Node, notes: &'a Notes) -> Self {
-        let root = Record::open(root, KeyPath::default(), notes);
+    pub(crate) fn read(root: &'a Node, notes: &'a Diagnostics) -> Self {
+        let root = Record::new(root, KeyPath::default(), notes);
         let version = root.text("_format_version");
         check_version(&root, version);
         let named = |key, fields: &[&'static str], names: &[&'static str]| -> Vec<Entity<'a>> {
@@ -110,20 +110,20 @@ impl<'a> Model<'a> {
         let defaults = root.record("_info").record("defaults");
         let [of_services, of_routes, of_upstreams, of_targets] =
             ["service", "route", "upstream", "target"].map(|key| defaults.record(key).to_defaults());
-        defaults.finish();
+        defaults.reject_unknown();
         let with = |entities: Vec<Entity<'a>>, defaults: &Defaults<'a>| -> Vec<Entity<'a>> {
             let entities = entities.into_iter();
-            entities.map(|entity| entity.with(defaults)).collect()
+            entities.map(|entity| entity.with_defaults(defaults)).collect()
         };
         let mut model = Self {
-            has_unmarked_patterns: version.is_some_and(|version| UNMARKED_PATTERNS.contains(&version)),
+            has_implicit_regex: version.is_some_and(|version| LEGACY_VERSIONS.contains(&version)),
             has_hashed_passwords: !root.flag("_transform", true),
-            services: with(named("services", &OF_SERVICES, &["name"]), &of_services),
+            services: with(named("services", &SERVICE_KEYS, &["name"]), &of_services),
             routes: Vec::new(),
-            upstreams: with(named("upstreams", &OF_UPSTREAMS, &["name"]), &of_upstreams),
+            upstreams: with(named("upstreams", &UPSTREAM_KEYS, &["name"]), &of_upstreams),
             targets: Vec::new(),
-            consumers: named("consumers", &OF_CONSUMERS, &["username", "custom_id"]),
-            groups: named("consumer_groups", &OF_GROUPS, &["name"]),
+            consumers: named("consumers", &CONSUMER_KEYS, &["username", "custom_id"]),
+            groups: named("consumer_groups", &GROUP_KEYS, &["name"]),
             keys: root.records("keyauth_credentials"),
             passwords: root.records("basicauth_credentials"),
             issuers: root.records("jwt_secrets"),
@@ -136,47 +136,47 @@ impl<'a> Model<'a> {
         model.read_routes(&root, &of_routes);
         model.read_targets(&root, &of_targets);
         model.read_plugins(&root);
-        root.lacks(&WITHOUT_EQUIVALENT);
-        root.pass_over_anchors();
-        root.finish();
+        root.warn_unsupported(&UNSUPPORTED_KEYS);
+        root.ignore_anchors();
+        root.reject_unknown();
         let routes = model.routes.iter().map(|route| &route.entity);
         let others = [&model.services, &model.upstreams, &model.consumers, &model.groups];
         let entities = others.into_iter().flatten().chain(routes);
-        entities.for_each(|entity| entity.record.finish());
-        model.targets.iter().for_each(|target| target.record.finish());
+        entities.for_each(|entity| entity.record.reject_unknown());
+        model.targets.iter().for_each(|target| target.record.reject_unknown());
         model
     }
 
     fn read_routes(&mut self, root: &Record<'a>, defaults: &Defaults<'a>) {
         for service in 0..self.services.len() {
             for record in self.services[service].record.records("routes") {
-                let entity = Entity::new(record, &OF_ROUTES, &["name"]).with(defaults);
+                let entity = Entity::new(record, &ROUTE_KEYS, &["name"]).with_defaults(defaults);
                 let service = Some(service);
                 self.routes.push(Route { entity, service });
             }
         }
         for record in root.records("routes") {
-            let service = place(&self.services, &record, "service");
-            let entity = Entity::new(record, &OF_ROUTES, &["name"]).with(defaults);
+            let service = resolve_index(&self.services, &record, "service");
+            let entity = Entity::new(record, &ROUTE_KEYS, &["name"]).with_defaults(defaults);
             self.routes.push(Route { entity, service });
         }
     }
 
     fn read_targets(&mut self, root: &Record<'a>, defaults: &Defaults<'a>) {
-        for (at, upstream) in self.upstreams.iter().enumerate() {
+        for (index, upstream) in self.upstreams.iter().enumerate() {
             for record in upstream.record.records("targets") {
-                record.pass_over(&OF_TARGETS);
+                record.ignore(&TARGET_KEYS);
                 self.targets.push(Target {
-                    record: record.with(defaults),
-                    upstream: Some(at),
+                    record: record.with_defaults(defaults),
+                    upstream: Some(index),
                 });
             }
         }
         for record in root.records("targets") {
-            record.pass_over(&OF_TARGETS);
+            record.ignore(&TARGET_KEYS);
             self.targets.push(Target {
-                upstream: place(&self.upstreams, &record, "upstream"),
-                record: record.with(defaults),
+                upstream: resolve_index(&self.upstreams, &record, "upstream"),
+                record: record.with_defaults(defaults),
             });
         }
     }
@@ -186,7 +186,7 @@ impl<'a> Model<'a> {
         let shared = root.record("_plugin_configs").to_defaults();
         let mut add = |record: &Record<'a>, key: &'static str, scope: Scope| {
             let found = record.records(key).into_iter();
-            plugins.extend(found.filter_map(|record| self.plugin(record, scope, &shared)));
+            plugins.extend(found.filter_map(|record| self.read_plugin(record, scope, &shared)));
         };
         add(root, "plugins", Scope::default());
         let routes = self.routes.iter().map(|route| &route.entity);
@@ -197,15 +197,15 @@ impl<'a> Model<'a> {
             (self.groups.iter().collect(), |scope| &mut scope.group),
         ];
         for (entities, field) in owners {
-            for (at, entity) in entities.into_iter().enumerate() {
+            for (position, entity) in entities.into_iter().enumerate() {
                 let mut scope = Scope::default();
-                *field(&mut scope) = Some(at);
+                *field(&mut scope) = Some(position);
                 add(&entity.record, "plugins", scope);
             }
         }
         // As Kong exports the limits of groups.
         add(root, "consumer_group_plugins", Scope::default());
-        for (advanced, plain) in ADVANCED {
+        for (advanced, plain) in ADVANCED_ALIASES {
             // Kong makes the changes of both where a request has both.
             if !plugins.iter().any(|plugin| plugin.kind == plain) {
                 let advanced = plugins.iter_mut().filter(|plugin| plugin.kind == advanced);
@@ -213,8 +213,8 @@ impl<'a> Model<'a> {
             }
         }
         for (index, Plugin { kind, scope, .. }) in plugins.iter().enumerate() {
-            self.has_authentication |= AUTHENTICATING.contains(kind);
-            if !scope.is_of_consumers() {
+            self.has_authentication |= AUTH_PLUGINS.contains(kind);
+            if !scope.is_consumer_scoped() {
                 self.by_scope
                     .entry((scope.route, scope.service))
                     .or_default()
@@ -225,36 +225,36 @@ impl<'a> Model<'a> {
     }
 
     /// `None` for one that is not in force.
-    fn plugin(&self, record: Record<'a>, within: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
+    fn read_plugin(&self, record: Record<'a>, parent: Scope, shared: &Defaults<'a>) -> Option<Plugin<'a>> {
         let Some(kind) = record.text("name") else {
             record
                 .notes
-                .wrong(&record.at, "the plugin has no name", "set `name`");
+                .error(&record.location, "the plugin has no name", "set `name`");
             return None;
         };
         let route = self.routes.iter().map(|route| &route.entity);
         let scope = Scope {
-            service: within.service.or(place(&self.services, &record, "service")),
-            route: within.route.or(place(route, &record, "route")),
-            consumer: within.consumer.or(place(&self.consumers, &record, "consumer")),
-            group: within.group.or(place(&self.groups, &record, "consumer_group")),
+            service: parent.service.or(resolve_index(&self.services, &record, "service")),
+            route: parent.route.or(resolve_index(route, &record, "route")),
+            consumer: parent.consumer.or(resolve_index(&self.consumers, &record, "consumer")),
+            group: parent.group.or(resolve_index(&self.groups, &record, "consumer_group")),
         };
-        record.pass_over(&["protocols", "run_on", "ordering", "partials", "condition"]);
-        let is_in_force = record.flag("enabled", true);
+        record.ignore(&["protocols", "run_on", "ordering", "partials", "condition"]);
+        let is_enabled = record.flag("enabled", true);
         let mut config = record.record("config");
         if let Some(name) = record.text("_config") {
             match shared.child(name) {
-                Some(defaults) => config = config.with(&defaults),
+                Some(defaults) => config = config.with_defaults(&defaults),
                 None => {
                     let problem = format!("`{}` is not defined in `_plugin_configs`", shown(name));
-                    record.wrong("_config", problem, "define it, or correct the name");
+                    record.error("_config", problem, "define it, or correct the name");
                 }
             }
         }
-        record.finish();
-        is_in_force.then_some(Plugin {
+        record.reject_unknown();
+        is_enabled.then_some(Plugin {
             kind,
-            at: record.at,
+            location: record.location,
             config,
             scope,
         })
@@ -262,13 +262,13 @@ impl<'a> Model<'a> {
 
     /// The plugin of `kind` that is for no consumer in particular, and holds for the route at `route`: the one of the
     /// route, else that of its service, else that for all.
-    pub(crate) fn plugin_of(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
-        let found = self.plugins_at(route).filter(|plugin| plugin.kind == kind);
+    pub(crate) fn plugin_for(&self, kind: &str, route: usize) -> Option<&Plugin<'a>> {
+        let found = self.plugins_for(route).filter(|plugin| plugin.kind == kind);
         found.max_by_key(|plugin| (plugin.scope.route.is_some(), plugin.scope.service.is_some()))
     }
 
     /// All plugins that are for no consumer in particular, and for requests of the route at `route`.
-    pub(crate) fn plugins_at(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
+    pub(crate) fn plugins_for(&self, route: usize) -> impl Iterator<Item = &Plugin<'a>> {
         let service = self.routes[route].service;
         let scopes = [
             (None, None),
@@ -285,23 +285,23 @@ impl<'a> Model<'a> {
     }
 
     /// A plugin that may keep callers out of the route at `route`.
-    pub(crate) fn barrier_of(&self, route: usize) -> Option<&Plugin<'a>> {
-        self.plugins_at(route).find(|plugin| may_bar(plugin))
+    pub(crate) fn access_plugin(&self, route: usize) -> Option<&Plugin<'a>> {
+        self.plugins_for(route).find(|plugin| may_deny(plugin))
     }
 }
 
 /// The place among `entities` of what `key` refers to.
-pub(super) fn place<'e, 'a: 'e>(
+pub(super) fn resolve_index<'e, 'a: 'e>(
     entities: impl IntoIterator<Item = &'e Entity<'a>>,
     record: &Record<'_>,
     key: &'static str,
 ) -> Option<usize> {
     let reference = record.reference(key)?;
-    let found = entities.into_iter().position(|entity| entity.is(reference));
+    let found = entities.into_iter().position(|entity| entity.matches(reference));
     if found.is_none() {
         let problem = format!("unknown {} `{}`", key.replace('_', " "), shown(reference));
         let remedy = "correct the name or add the entity, and merge partial files first";
-        record.wrong(key, problem, remedy);
+        record.error(key, problem, remedy);
     }
     found
 }

@@ -28,7 +28,7 @@ const PHASES: [&str; 11] = [
 
 /// Without a word that begins with one of these, a function can neither answer a request nor change more of it than header
 /// fields; with `require` and the like it can do anything.
-const POWERS: [&str; 24] = [
+const RISKY_WORDS: [&str; 24] = [
     "authenticate",
     "balancer",
     r"debug\.",
@@ -55,35 +55,35 @@ const POWERS: [&str; 24] = [
     "_G",
 ];
 
-static POWERFUL: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(&format!(r"(?-u:\b)(?:{})", POWERS.join("|"))).expect("a valid pattern"));
+static RISKY_CODE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(&format!(r"(?-u:\b)(?:{})", RISKY_WORDS.join("|"))).expect("a valid pattern"));
 
 /// Modules that only turn texts into others.
-static CODING: LazyLock<Regex> = LazyLock::new(|| {
+static SAFE_REQUIRE: LazyLock<Regex> = LazyLock::new(|| {
     let modules = r"cjson(?:\.safe)?|kong\.tools\.gzip|ngx\.base64|string\.buffer|table\.[a-z]+";
     Regex::new(&format!(r#"(?-u:\b)require *\(? *["'](?:{modules})["']"#)).expect("a valid pattern")
 });
 
 /// A field of the gateway's own that a request gets.
-static FIELD: LazyLock<Regex> = LazyLock::new(|| {
+static SET_HEADER: LazyLock<Regex> = LazyLock::new(|| {
     let function = r"(?:service\.request\.(?:set|add)_header|req\.set_header)";
     Regex::new(&format!(r#"{function} *\( *["']([Xx]-[A-Za-z0-9_-]+)["']"#)).expect("a valid pattern")
 });
 
 /// Whether the functions of `plugin` may keep callers out, or answer them.
-pub(crate) fn may_answer(plugin: &Plugin<'_>) -> bool {
+pub(crate) fn may_respond(plugin: &Plugin<'_>) -> bool {
     let code = functions(&plugin.config);
     code.is_empty()
         || code
             .iter()
-            .any(|code| POWERFUL.is_match(&CODING.replace_all(code, "")))
+            .any(|code| RISKY_CODE.is_match(&SAFE_REQUIRE.replace_all(code, "")))
 }
 
 /// The fields beginning with `X-` that the functions of `plugin` give to requests: servers take them for the gateway's word,
 /// so clients are not to write them where nothing runs the functions.
-pub(crate) fn fields<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
+pub(crate) fn header_names<'a>(plugin: &Plugin<'a>) -> Vec<&'a str> {
     let code = functions(&plugin.config).into_iter();
-    let names = code.flat_map(|code| FIELD.captures_iter(code));
+    let names = code.flat_map(|code| SET_HEADER.captures_iter(code));
     names
         .filter_map(|found| found.get(1).map(|name| name.as_str()))
         .collect()

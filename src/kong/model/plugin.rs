@@ -1,13 +1,13 @@
 //! A plugin, and the scope of requests that it applies to.
 
-use weir_config::At;
+use weir_config::Location;
 
 use crate::input::Record;
 
 /// A plugin, and the places of what it is for.
 pub(crate) struct Plugin<'a> {
     pub(crate) kind: &'a str,
-    pub(crate) at: At,
+    pub(crate) location: Location,
     pub(crate) config: Record<'a>,
     pub(crate) scope: Scope,
 }
@@ -25,13 +25,13 @@ impl<'a> Plugin<'a> {
     /// Returns the keys `allow` and `deny` with their lists, including the entries under their names from before Kong 2.1.
     pub(crate) fn access_lists(&self) -> [(&'static str, Vec<&'a str>); 2] {
         [("allow", "whitelist"), ("deny", "blacklist")]
-            .map(|(key, former)| (key, [self.config.texts(key), self.config.texts(former)].concat()))
+            .map(|(key, legacy)| (key, [self.config.texts(key), self.config.texts(legacy)].concat()))
     }
 }
 
 impl Scope {
     /// It is for some consumers only.
-    pub(crate) fn is_of_consumers(self) -> bool {
+    pub(crate) fn is_consumer_scoped(self) -> bool {
         self.consumer.is_some() || self.group.is_some()
     }
 
@@ -42,7 +42,7 @@ impl Scope {
 
     /// How early Kong takes it, of several plugins of a kind that are for a request.
     pub(crate) fn precedence(self) -> u8 {
-        let has = |place: Option<usize>| place.is_some();
+        let has = |index: Option<usize>| index.is_some();
         match (
             has(self.consumer),
             has(self.group),

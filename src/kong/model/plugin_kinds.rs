@@ -5,13 +5,13 @@ use super::lua;
 use super::plugin::Plugin;
 
 /// Plugins that ask who calls, in the order in which Kong runs them.
-pub(crate) const AUTHENTICATING: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
+pub(crate) const AUTH_PLUGINS: [&str; 3] = ["jwt", "key-auth", "basic-auth"];
 
 /// The plugins that limit. Kong runs both where a request has both.
-pub const LIMITING: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
+pub const LIMIT_PLUGINS: [&str; 2] = ["rate-limiting", "rate-limiting-advanced"];
 
 /// Plugins that Weir has, and that keep nobody out.
-const INDIFFERENT: [&str; 7] = [
+const CONVERTED: [&str; 7] = [
     "correlation-id",
     "cors",
     "file-log",
@@ -22,7 +22,7 @@ const INDIFFERENT: [&str; 7] = [
 ];
 
 /// Plugins that only watch what passes.
-pub const WATCHING: [&str; 14] = [
+pub const OBSERVABILITY: [&str; 14] = [
     "acme",
     "datadog",
     "http-log",
@@ -55,7 +55,7 @@ const HARMLESS: [&str; 10] = [
 
 /// Plugins that answer requests themselves, or send them elsewhere: the service that they are for may be a stand-in, which
 /// Kong never calls.
-const ANSWERING: [&str; 14] = [
+const RESPONDING: [&str; 14] = [
     "ai-proxy",
     "ai-proxy-advanced",
     "aws-lambda",
@@ -72,41 +72,41 @@ const ANSWERING: [&str; 14] = [
     "solace-upstream",
 ];
 
-/// The plugins other than [`AUTHENTICATING`] that Weir converts and that can deny access.
-const RESTRICTING: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "request-termination"];
+/// The plugins other than [`AUTH_PLUGINS`] that Weir converts and that can deny access.
+const ACCESS_PLUGINS: [&str; 4] = ["acl", "bot-detection", "ip-restriction", "request-termination"];
 
 /// What Weir does of a plugin.
 #[derive(Clone, Copy)]
-pub(crate) enum Part {
+pub(crate) enum Support {
     /// It is converted, and denies no client access.
     Converted,
     /// It is converted, and can deny access.
-    ConvertedGuard,
+    ConvertedAccess,
     /// Nothing, which changes nothing about who may call.
-    Nothing,
+    Harmless,
     /// Nothing, which changes nothing at all for clients and servers.
-    Watch,
+    Observer,
     /// Nothing, and Kong has it answer, or send requests to where only it knows.
-    Answer,
+    Responder,
     /// Nothing, and it may keep somebody out.
-    Guard,
+    AccessControl,
 }
 
 /// What Weir does of `plugin`.
-pub(crate) fn part(plugin: &Plugin<'_>) -> Part {
+pub(crate) fn support(plugin: &Plugin<'_>) -> Support {
     let kind = plugin.kind;
     match kind {
-        _ if INDIFFERENT.contains(&kind) || LIMITING.contains(&kind) => Part::Converted,
-        _ if RESTRICTING.contains(&kind) || AUTHENTICATING.contains(&kind) => Part::ConvertedGuard,
-        _ if WATCHING.contains(&kind) => Part::Watch,
-        _ if HARMLESS.contains(&kind) => Part::Nothing,
-        _ if ANSWERING.contains(&kind) => Part::Answer,
-        _ if lua::KINDS.contains(&kind) && !lua::may_answer(plugin) => Part::Nothing,
-        _ => Part::Guard,
+        _ if CONVERTED.contains(&kind) || LIMIT_PLUGINS.contains(&kind) => Support::Converted,
+        _ if ACCESS_PLUGINS.contains(&kind) || AUTH_PLUGINS.contains(&kind) => Support::ConvertedAccess,
+        _ if OBSERVABILITY.contains(&kind) => Support::Observer,
+        _ if HARMLESS.contains(&kind) => Support::Harmless,
+        _ if RESPONDING.contains(&kind) => Support::Responder,
+        _ if lua::KINDS.contains(&kind) && !lua::may_respond(plugin) => Support::Harmless,
+        _ => Support::AccessControl,
     }
 }
 
 /// Whether `plugin` may keep callers out. Limits let everybody in, if not at any time.
-pub(crate) fn may_bar(plugin: &Plugin<'_>) -> bool {
-    matches!(part(plugin), Part::ConvertedGuard | Part::Guard | Part::Answer)
+pub(crate) fn may_deny(plugin: &Plugin<'_>) -> bool {
+    matches!(support(plugin), Support::ConvertedAccess | Support::AccessControl | Support::Responder)
 }

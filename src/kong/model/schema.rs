@@ -5,12 +5,12 @@ use weir_config::shown;
 use crate::input::Record;
 
 /// Versions of the format whose paths are regular expressions without a mark (Kong before 3.0).
-pub(super) const UNMARKED_PATTERNS: [&str; 2] = ["1.1", "2.1"];
+pub(super) const LEGACY_VERSIONS: [&str; 2] = ["1.1", "2.1"];
 
 const VERSIONS: [&str; 3] = ["1.1", "2.1", "3.0"];
 
 /// The fields that Kong 3.9 knows of each kind of record, whether or not Weir reads them.
-pub(super) const OF_SERVICES: [&str; 18] = [
+pub(super) const SERVICE_KEYS: [&str; 18] = [
     "ca_certificates",
     "client_certificate",
     "connect_timeout",
@@ -31,7 +31,7 @@ pub(super) const OF_SERVICES: [&str; 18] = [
     "write_timeout",
 ];
 
-pub(super) const OF_ROUTES: [&str; 20] = [
+pub(super) const ROUTE_KEYS: [&str; 20] = [
     "destinations",
     "expression",
     "headers",
@@ -54,7 +54,7 @@ pub(super) const OF_ROUTES: [&str; 20] = [
     "strip_path",
 ];
 
-pub(super) const OF_UPSTREAMS: [&str; 18] = [
+pub(super) const UPSTREAM_KEYS: [&str; 18] = [
     "algorithm",
     "client_certificate",
     "hash_fallback",
@@ -75,7 +75,7 @@ pub(super) const OF_UPSTREAMS: [&str; 18] = [
     "use_srv_name",
 ];
 
-pub(super) const OF_CONSUMERS: [&str; 12] = [
+pub(super) const CONSUMER_KEYS: [&str; 12] = [
     "acls",
     "basicauth_credentials",
     "custom_id",
@@ -90,12 +90,12 @@ pub(super) const OF_CONSUMERS: [&str; 12] = [
     "username",
 ];
 
-pub(super) const OF_GROUPS: [&str; 3] = ["consumers", "name", "plugins"];
+pub(super) const GROUP_KEYS: [&str; 3] = ["consumers", "name", "plugins"];
 
-pub(super) const OF_TARGETS: [&str; 4] = ["name", "target", "upstream", "weight"];
+pub(super) const TARGET_KEYS: [&str; 4] = ["name", "target", "upstream", "weight"];
 
 /// What a file may have beside the rest. Of credentials, those that they are for are refused.
-pub(super) const WITHOUT_EQUIVALENT: [&str; 22] = [
+pub(super) const UNSUPPORTED_KEYS: [&str; 22] = [
     "acme_storage",
     "ca_certificates",
     "certificates",
@@ -132,5 +132,5 @@ pub(super) fn check_version(root: &Record<'_>, version: Option<&str>) {
             "use the output of `deck gateway dump` or `kong config db_export`".to_owned(),
         ),
     };
-    root.wrong("_format_version", problem, remedy);
+    root.error("_format_version", problem, remedy);
 }

@@ -12,8 +12,8 @@ mod responses;
 mod route_options;
 pub(crate) mod transformers;
 
-pub(crate) use authentication::{auth, deciding};
-pub use rate_limiting::Policies;
+pub(crate) use authentication::{auth, effective};
+pub use rate_limiting::PolicyMapping;
 pub use responses::redirect_to;
-pub(crate) use responses::{redirect, refusal, respond};
-pub(crate) use route_options::KEYS;
+pub(crate) use responses::{redirect, error_reply, termination};
+pub(crate) use route_options::ROUTE_PLUGINS;

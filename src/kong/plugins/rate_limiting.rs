@@ -4,9 +4,9 @@ use weir_config::document::Item;
 use weir_config::shown;
 
 use crate::consumers::groups;
-use crate::input::Notes;
+use crate::input::Diagnostics;
 use crate::model::{Model, Plugin};
-use crate::names::Names;
+use crate::names::UniqueNames;
 use crate::section::OptionalKeys as _;
 
 /// The periods of `rate-limiting`.
@@ -18,7 +18,7 @@ const QUEUE_REQUESTS_MAX: f64 = 65_536.0;
 
 /// What becomes of the `policy` of Kong's limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Policies {
+pub enum PolicyMapping {
     /// `local` is `local`, `redis` and `cluster` are `gossip`.
     Followed,
     /// All limits follow the cluster's sync mode.
@@ -31,15 +31,15 @@ pub(crate) struct Rule {
     pub(crate) mode: &'static str,
     name: String,
     /// Kong counts all requests for exactly this path together, and the others by address.
-    path: Option<String>,
+    shared_path: Option<String>,
     /// Kong counts the requests of all plugins in a namespace together.
     pub(crate) namespace: Option<String>,
 }
 
 /// The rule that `plugin` is. `scope` puts in it which requests it is for.
-pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, notes: &Notes) -> Rule {
+pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Rule {
     let config = &plugin.config;
-    let mut item = Item::section(&plugin.at.origin);
+    let mut item = Item::section(&plugin.location.origin);
     let name = names.unique(&name(model, plugin));
     item.set("name", &name);
     let scope = plugin.scope;
@@ -48,7 +48,7 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
         .map(|at| format!("consumer:{}", model.consumers[at].name));
     let group = scope
         .group
-        .map(|at| format!("group:{}", groups::limited(model, at)));
+        .map(|at| format!("group:{}", groups::consumer_group_name(model, at)));
     item.set_some("for", consumer.or(group));
     let is_advanced = plugin.kind == "rate-limiting-advanced";
     let by = if is_advanced { "identifier" } else { "limit_by" };
@@ -57,7 +57,7 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
         put_advanced(plugin, &mut item, notes)
     } else {
         put_windows(plugin, &mut item, notes);
-        config.pass_over(&[
+        config.ignore(&[
             "sync_rate",
             "redis",
             "redis_host",
@@ -71,32 +71,32 @@ pub(crate) fn rule(model: &Model<'_>, plugin: &Plugin<'_>, names: &mut Names, no
             "redis_server_name",
         ]);
         // Before 3.0 the policy was `cluster` unless given.
-        let otherwise = if model.has_unmarked_patterns {
+        let default = if model.has_implicit_regex {
             "cluster"
         } else {
             "local"
         };
-        let policy = config.text("policy").unwrap_or(otherwise);
+        let policy = config.text("policy").unwrap_or(default);
         if !["local", "cluster", "redis"].contains(&policy) {
             let problem = format!("unknown policy `{}`", shown(policy));
-            config.wrong("policy", problem, "use `local`, `cluster` or `redis`");
+            config.error("policy", problem, "use `local`, `cluster` or `redis`");
         }
-        mode_of(policy)
+        sync_mode(policy)
     };
     put_denial(plugin, &mut item);
     let namespace = config.text("namespace").map(str::to_owned);
-    config.finish();
+    config.reject_unknown();
     Rule {
         item,
         mode,
         name,
-        path,
+        shared_path: path,
         namespace,
     }
 }
 
 /// Redis and the database are there to share counters, and so is gossip.
-fn mode_of(policy: &str) -> &'static str {
+fn sync_mode(policy: &str) -> &'static str {
     if policy == "local" { "local" } else { "gossip" }
 }
 
@@ -117,40 +117,40 @@ fn name(model: &Model<'_>, plugin: &Plugin<'_>) -> String {
     }
 }
 
-fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
+fn put_windows(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let config = &plugin.config;
     let mut windows = Vec::new();
     let mut shorter: Option<(u64, &str)> = None;
     for period in PERIODS {
-        let Some(text) = config.text(period).map(whole) else {
+        let Some(text) = config.text(period).map(trim_decimal) else {
             continue;
         };
         let Some(limit) = text.parse().ok().filter(|limit| *limit > 0) else {
             let problem = format!("invalid limit `{}`", shown(text));
-            config.wrong(period, problem, "use a positive integer");
+            config.error(period, problem, "use a positive integer");
             continue;
         };
         // Kong refuses it as well.
-        if let Some((most, of)) = shorter.filter(|(most, _)| *most > limit) {
-            let problem = format!("the limit of {limit} makes the limit of {most} per {of} unreachable");
-            config.wrong(period, problem, "use higher limits for longer periods");
+        if let Some((shorter_limit, unit)) = shorter.filter(|(shorter_limit, _)| *shorter_limit > limit) {
+            let problem = format!("the limit of {limit} makes the limit of {shorter_limit} per {unit} unreachable");
+            config.error(period, problem, "use higher limits for longer periods");
         }
         shorter = Some((limit, period));
         windows.push(format!("{limit}/{period}"));
     }
     if PERIODS.iter().all(|period| config.text(period).is_none()) {
         let remedy = format!("set at least one of {}", PERIODS.join(", "));
-        notes.wrong(&config.at, "the plugin has no limit", remedy);
+        notes.error(&config.location, "the plugin has no limit", remedy);
     }
-    item.put("windows", Item::texts(&config.at.origin, windows));
+    item.put("windows", Item::texts(&config.location.origin, windows));
 }
 
 /// Kong's numbers may have a point: `5.0`.
-fn whole(number: &str) -> &str {
+fn trim_decimal(number: &str) -> &str {
     number.strip_suffix(".0").unwrap_or(number)
 }
 
-/// Says what the rule counts by, and answers the path that it does not hold for: see [`Rule::path`].
+/// Says what the rule counts by, and answers the path that it does not hold for: see [`Rule::shared_path`].
 fn put_identity(
     model: &Model<'_>,
     plugin: &Plugin<'_>,
@@ -159,46 +159,46 @@ fn put_identity(
 ) -> Option<String> {
     let config = &plugin.config;
     let (header, path) = (config.text("header_name"), config.text("path"));
-    let said = config.text(key).unwrap_or("consumer");
+    let configured = config.text(key).unwrap_or("consumer");
     // One `for` says whom or which path a rule is for, not both.
-    let alone = path.filter(|_| said == "path" && !plugin.scope.is_of_consumers());
-    let by = match said {
+    let exact_path = path.filter(|_| configured == "path" && !plugin.scope.is_consumer_scoped());
+    let by = match configured {
         // Where nobody is asked who calls, everybody counts by address.
         by @ ("consumer" | "credential") if model.has_authentication => by.to_owned(),
         "ip" | "consumer" | "credential" => "ip".to_owned(),
-        "path" if alone.is_some() => "ip".to_owned(),
+        "path" if exact_path.is_some() => "ip".to_owned(),
         "service" => "upstream".to_owned(),
         "header" => {
-            if !config.is_given("header_name") {
+            if !config.is_set("header_name") {
                 let remedy = "set the name of the header to count by";
-                config.wrong("header_name", "missing", remedy);
+                config.error("header_name", "missing", remedy);
             }
             format!("header:{}", header.unwrap_or_default())
         }
         other => {
-            let what = path.map_or(shown(other), |path| format!("{} {}", shown(other), shown(path)));
-            let problem = format!("counting by `{what}` is not supported");
-            config.differs(key, problem, "requests are counted by IP address");
+            let subject = path.map_or(shown(other), |path| format!("{} {}", shown(other), shown(path)));
+            let problem = format!("counting by `{subject}` is not supported");
+            config.warn(key, problem, "requests are counted by IP address");
             "ip".to_owned()
         }
     };
     item.set("by", by);
-    alone.map(str::to_owned)
+    exact_path.map(str::to_owned)
 }
 
 /// Limits and the sizes of their windows stand in two lists.
-fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) -> &'static str {
+fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) -> &'static str {
     let config = &plugin.config;
     let (limits, sizes) = (config.texts("limit"), config.texts("window_size"));
     if limits.len() != sizes.len() || limits.is_empty() {
         let remedy = "set one window size per limit";
-        notes.wrong(
-            &config.at,
+        notes.error(
+            &config.location,
             "`limit` and `window_size` must be non-empty lists of equal length",
             remedy,
         );
     }
-    let period = |size: &str| match whole(size) {
+    let period = |size: &str| match trim_decimal(size) {
         "1" => "second".to_owned(),
         "60" => "minute".to_owned(),
         "3600" => "hour".to_owned(),
@@ -206,34 +206,34 @@ fn put_advanced(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) -> &'static
         other => format!("{other}s"),
     };
     let pairs = limits.iter().zip(&sizes);
-    let windows = pairs.map(|(limit, size)| format!("{}/{}", whole(limit), period(size)));
-    item.put("windows", Item::texts(&config.at.origin, windows));
-    let is_mild = config.flag("disable_penalty", false);
+    let windows = pairs.map(|(limit, size)| format!("{}/{}", trim_decimal(limit), period(size)));
+    item.put("windows", Item::texts(&config.location.origin, windows));
+    let has_no_penalty = config.flag("disable_penalty", false);
     if config.text("window_type").unwrap_or("sliding") == "sliding" {
         item.set("algorithm", "sliding");
-        if !is_mild {
+        if !has_no_penalty {
             let problem = "Kong also counts denied requests, which penalizes clients that keep retrying";
             let instead = "Weir counts only admitted requests";
-            config.differs("disable_penalty", problem, instead);
+            config.warn("disable_penalty", problem, instead);
         }
     }
     put_throttling(plugin, item, notes);
-    config.pass_over(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
-    config.pass_over(&["retry_after_jitter_max", "enforce_consumer_groups"]);
-    let is_alone = config
-        .value::<f64>("sync_rate", "number")
+    config.ignore(&["sync_rate", "redis", "dictionary_name", "lock_dictionary_name"]);
+    config.ignore(&["retry_after_jitter_max", "enforce_consumer_groups"]);
+    let is_local = config
+        .parse::<f64>("sync_rate", "number")
         .is_some_and(|rate| rate < 0.0);
     let strategy = config.text("strategy").unwrap_or("local");
-    mode_of(if is_alone { "local" } else { strategy })
+    sync_mode(if is_local { "local" } else { strategy })
 }
 
 /// Converts `throttling` (Kong 3.12) to a queue. Kong retries a request `retry_times` times, `interval` seconds apart.
-fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
+fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Diagnostics) {
     let throttling = plugin.config.record("throttling");
-    let number = |key, default: f64| match throttling.value::<f64>(key, "number") {
+    let number = |key, default: f64| match throttling.parse::<f64>(key, "number") {
         Some(number) if !(1.0..=1e6).contains(&number) => {
             let problem = format!("invalid number `{number}`");
-            throttling.wrong(key, problem, "use 1 to 1000000");
+            throttling.error(key, problem, "use 1 to 1000000");
             default
         }
         number => number.unwrap_or(default),
@@ -241,21 +241,21 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
     let seconds = number("interval", 5.0) * number("retry_times", 3.0).floor();
     let requests = number("queue_limit", 5.0).floor();
     let is_enabled = throttling.flag("enabled", false);
-    throttling.finish();
+    throttling.reject_unknown();
     if !is_enabled {
         return;
     }
     if seconds > QUEUE_WAIT_SECONDS_MAX {
         let problem = format!("a wait of {seconds} s (`interval` times `retry_times`) is not supported");
         let instead = format!("requests wait at most {QUEUE_WAIT_SECONDS_MAX} s");
-        notes.differs(&throttling.at, problem, instead);
+        notes.warn(&throttling.location, problem, instead);
     }
     if requests > QUEUE_REQUESTS_MAX {
         let problem = format!("a queue of {requests} requests is not supported");
         let instead = format!("at most {QUEUE_REQUESTS_MAX} requests wait per key on each node");
-        throttling.differs("queue_limit", problem, instead);
+        throttling.warn("queue_limit", problem, instead);
     }
-    let mut queue = Item::section(&throttling.at.origin);
+    let mut queue = Item::section(&throttling.location.origin);
     queue.set("wait", format!("{}s", seconds.min(QUEUE_WAIT_SECONDS_MAX).ceil()));
     queue.set("requests_max", requests.min(QUEUE_REQUESTS_MAX));
     item.put("queue", queue);
@@ -264,13 +264,13 @@ fn put_throttling(plugin: &Plugin<'_>, item: &mut Item, notes: &Notes) {
 /// What clients are told, denied or not.
 fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
     let config = &plugin.config;
-    let mut denied = Item::section(&config.at.origin);
-    match config.value::<u16>("error_code", "status") {
+    let mut denied = Item::section(&config.location.origin);
+    match config.parse::<u16>("error_code", "status") {
         None | Some(429) => {}
         Some(status @ 400..=599) => denied.set("status", status),
         Some(status) => {
             let problem = format!("invalid error status {status}");
-            config.differs("error_code", problem, "denied requests get 429");
+            config.warn("error_code", problem, "denied requests get 429");
         }
     }
     denied.set_some("message", config.text("error_message"));
@@ -279,28 +279,28 @@ fn put_denial(plugin: &Plugin<'_>, item: &mut Item) {
         item.set("headers", "none");
     }
     // There is no store that could fail.
-    config.pass_over(&["fault_tolerant"]);
+    config.ignore(&["fault_tolerant"]);
 }
 
 impl Rule {
     /// Whether they differ in nothing but their names, and what they are for.
-    pub(crate) fn says_the_same(&self, other: &Self) -> bool {
-        let said = |rule: &Self| {
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        let normalized = |rule: &Self| {
             let mut item = rule.item.clone();
             item.set("name", "");
             item.to_yaml()
         };
-        self.mode == other.mode && self.path == other.path && said(self) == said(other)
+        self.mode == other.mode && self.shared_path == other.shared_path && normalized(self) == normalized(other)
     }
 
     /// Whether it takes two rules, of which one counts.
-    pub(crate) fn is_two(&self) -> bool {
-        self.path.is_some()
+    pub(crate) fn needs_split(&self) -> bool {
+        self.shared_path.is_some()
     }
 
     /// The rule for the path whose requests count together, if there is one, and the rule for all else.
-    pub(crate) fn into_rules(self, names: &mut Names) -> Vec<Self> {
-        let together = self.path.as_ref().map(|path| {
+    pub(crate) fn into_rules(self, names: &mut UniqueNames) -> Vec<Self> {
+        let path_rule = self.shared_path.as_ref().map(|path| {
             let name = names.unique(&format!("{}-path", self.name));
             let mut item = self.item.clone();
             item.set("name", &name);
@@ -309,11 +309,11 @@ impl Rule {
             Self {
                 item,
                 name,
-                path: None,
+                shared_path: None,
                 namespace: None,
                 ..self
             }
         });
-        together.into_iter().chain([self]).collect()
+        path_rule.into_iter().chain([self]).collect()
     }
 }

@@ -6,17 +6,17 @@ use weir_config::{Origin, shown};
 use crate::model::Plugin;
 
 /// The content type of Kong's own responses.
-const JSON: &str = "application/json; charset=utf-8";
+const JSON_TYPE: &str = "application/json; charset=utf-8";
 
 /// Where `redirect` sends clients; `None` where Weir cannot.
 pub(crate) fn redirect(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let status = config.text("status_code").unwrap_or("301");
-    let (location, keeps) = (config.text("location")?, config.flag("keep_incoming_path", false));
-    config.finish();
-    let item = redirect_to(location, status, keeps, &config.at.origin)?;
-    if !keeps && location.contains(['?', '#']) {
-        config.differs(
+    let (location, keeps_path) = (config.text("location")?, config.flag("keep_incoming_path", false));
+    config.reject_unknown();
+    let item = redirect_to(location, status, keeps_path, &config.location.origin)?;
+    if !keeps_path && location.contains(['?', '#']) {
+        config.warn(
             "location",
             "a query or fragment in the redirect location is not supported",
             "the request's query is preserved",
@@ -47,15 +47,15 @@ pub fn redirect_to(location: &str, status: impl ToString, keeps_path: bool, orig
 }
 
 /// The fixed response of `request-termination`.
-pub(crate) fn respond(plugin: &Plugin<'_>) -> Option<Item> {
+pub(crate) fn termination(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
-    let status = config.value::<u16>("status_code", "status").unwrap_or(503);
+    let status = config.parse::<u16>("status_code", "status").unwrap_or(503);
     let (message, body) = (config.text("message"), config.text("body"));
     let content_type = config.text("content_type");
     for key in ["trigger", "echo_trigger"] {
         if let Some(trigger) = config.text(key) {
             let problem = format!("termination on trigger `{}` is not supported", shown(trigger));
-            config.differs(
+            config.warn(
                 key,
                 problem,
                 "all requests are forwarded, add a separate route to match the trigger",
@@ -64,14 +64,14 @@ pub(crate) fn respond(plugin: &Plugin<'_>) -> Option<Item> {
         }
     }
     if config.flag("echo", false) {
-        config.differs(
+        config.warn(
             "echo",
             "echoing the request is not supported",
             "clients get the status without the echo",
         );
     }
-    config.finish();
-    let mut item = Item::section(&config.at.origin);
+    config.reject_unknown();
+    let mut item = Item::section(&config.location.origin);
     item.set("status", status);
     let message = message.or(match status {
         401 => Some("Unauthorized"),
@@ -85,19 +85,19 @@ pub(crate) fn respond(plugin: &Plugin<'_>) -> Option<Item> {
     match (body, message) {
         (Some(body), _) => {
             item.set("body", body);
-            item.set("content_type", content_type.unwrap_or(JSON));
+            item.set("content_type", content_type.unwrap_or(JSON_TYPE));
         }
-        (None, Some(message)) => return Some(refusal(&config.at.origin, status, message)),
+        (None, Some(message)) => return Some(error_reply(&config.location.origin, status, message)),
         (None, None) => {}
     }
     Some(item)
 }
 
 /// Returns a fixed response with the JSON body of Kong's own errors.
-pub(crate) fn refusal(origin: &Origin, status: u16, message: &str) -> Item {
-    let mut answer = Item::section(origin);
-    answer.set("status", status);
-    answer.set("body", serde_json::json!({ "message": message }));
-    answer.set("content_type", JSON);
-    answer
+pub(crate) fn error_reply(origin: &Origin, status: u16, message: &str) -> Item {
+    let mut response = Item::section(origin);
+    response.set("status", status);
+    response.set("body", serde_json::json!({ "message": message }));
+    response.set("content_type", JSON_TYPE);
+    response
 }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use weir_config::document::Item;
-use weir_config::{AgentPattern, Origin, refused_header, shown};
+use weir_config::{AgentPattern, Origin, header_change_error, shown};
 
 use super::transformers;
 use crate::model::Plugin;
@@ -13,7 +13,7 @@ use crate::section::OptionalKeys as _;
 const CORRELATION_HEADER: &str = "Kong-Request-ID";
 
 /// Plugins that become keys of a route, with the name of the key.
-pub(crate) const KEYS: [(&str, &str, Read); 6] = [
+pub(crate) const ROUTE_PLUGINS: [(&str, &str, ConvertFn); 6] = [
     ("bot-detection", "user_agents", user_agents),
     ("correlation-id", "correlation_id", correlation_id),
     ("cors", "cors", cors),
@@ -22,54 +22,54 @@ pub(crate) const KEYS: [(&str, &str, Read); 6] = [
     ("response-transformer", "response_headers", transformers::response),
 ];
 
-pub(crate) type Read = fn(&Plugin<'_>) -> Option<Item>;
+pub(crate) type ConvertFn = fn(&Plugin<'_>) -> Option<Item>;
 
 fn user_agents(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
-    let mut item = Item::section(&config.at.origin);
+    let mut item = Item::section(&config.location.origin);
     for (key, patterns) in plugin.access_lists() {
         let (known, unknown): (Vec<_>, Vec<_>) = patterns
             .into_iter()
             .partition(|pattern| AgentPattern::try_new(pattern).is_ok());
         for pattern in unknown {
             let problem = format!("unsupported regular expression `{}`", shown(pattern));
-            config.differs(key, problem, "the pattern is skipped");
+            config.warn(key, problem, "the pattern is skipped");
         }
         item.put_texts(key, known);
     }
     item.set("deny_robots", true);
-    config.finish();
+    config.reject_unknown();
     Some(item)
 }
 
 fn correlation_id(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let header = config.text("header_name").unwrap_or(CORRELATION_HEADER);
-    if let Some(problem) = refused_header(header, "") {
+    if let Some(problem) = header_change_error(header, "") {
         let instead = "the request ID is always sent to upstreams and clients in `X-Request-Id`";
-        config.differs("header_name", problem, instead);
+        config.warn("header_name", problem, instead);
         return None;
     }
-    let mut item = Item::section(&config.at.origin);
+    let mut item = Item::section(&config.location.origin);
     item.set("header", header);
     let generator = match config.text("generator").unwrap_or("uuid#counter") {
         "uuid" => "uuid",
         "uuid#counter" => "counter",
         other => {
             let problem = format!("unsupported ID generator `{}`", shown(other));
-            config.differs("generator", problem, "random UUIDs are used");
+            config.warn("generator", problem, "random UUIDs are used");
             "uuid"
         }
     };
     item.set("generator", generator);
     item.set_flag("echo", config.flag("echo_downstream", false));
-    config.finish();
+    config.reject_unknown();
     Some(item)
 }
 
 fn cors(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
-    let origin = &config.at.origin;
+    let origin = &config.location.origin;
     let mut item = Item::section(origin);
     let origins = config.texts("origins");
     let is_any = origins.is_empty() || origins.contains(&"*");
@@ -102,19 +102,19 @@ fn cors(plugin: &Plugin<'_>) -> Option<Item> {
             let problem = "CORS credentials cannot be allowed for all origins";
             let instead = "all origins are allowed without credentials, list origins in `cors.origins` to allow \
                  credentials";
-            config.differs("credentials", problem, instead);
+            config.warn("credentials", problem, instead);
         } else {
             item.set("credentials", true);
         }
     }
-    if let Some(age) = config.value::<f64>("max_age", "number of seconds") {
+    if let Some(age) = config.parse::<f64>("max_age", "number of seconds") {
         item.set("max_age", format!("{}s", age.round()));
     }
     for key in ["preflight_continue", "private_network"] {
         item.set_flag(key, config.flag(key, false));
     }
-    config.pass_over(&["allow_origin_absent"]);
-    config.finish();
+    config.ignore(&["allow_origin_absent"]);
+    config.reject_unknown();
     Some(item)
 }
 
@@ -143,19 +143,19 @@ fn origin_item(text: &str, origin: &Origin) -> Item {
 
 fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
-    let mut item = Item::section(&config.at.origin);
+    let mut item = Item::section(&config.location.origin);
     for (key, texts) in plugin.access_lists() {
         item.put_texts(key, texts);
     }
     for key in ["status", "message"] {
         item.set_some(key, config.text(key));
     }
-    config.finish();
+    config.reject_unknown();
     if item.get("allow").is_none() && item.get("deny").is_none() {
         let remedy = "set `allow` or `deny`, or remove the plugin";
         config
             .notes
-            .wrong(&config.at, "the `ip-restriction` plugin has no addresses", remedy);
+            .error(&config.location, "the `ip-restriction` plugin has no addresses", remedy);
     }
     Some(item)
 }
@@ -163,7 +163,7 @@ fn ip_restriction(plugin: &Plugin<'_>) -> Option<Item> {
 fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     let config = &plugin.config;
     let size = config
-        .value::<u64>("allowed_payload_size", "integer")
+        .parse::<u64>("allowed_payload_size", "integer")
         .unwrap_or(128);
     let unit = match config.text("size_unit").unwrap_or("megabytes") {
         "bytes" => 1,
@@ -172,12 +172,12 @@ fn body_bytes_max(plugin: &Plugin<'_>) -> Option<Item> {
     };
     if config.flag("require_content_length", false) {
         let instead = "bodies of unknown length are accepted up to the size limit";
-        config.differs(
+        config.warn(
             "require_content_length",
             "requiring `Content-Length` is not supported",
             instead,
         );
     }
-    config.finish();
-    Some(Item::text(&config.at.origin, size.saturating_mul(unit)))
+    config.reject_unknown();
+    Some(Item::text(&config.location.origin, size.saturating_mul(unit)))
 }

@@ -4,15 +4,15 @@
 //! result.
 
 use weir_config::document::{Item, Secret};
-use weir_config::{Template, refused_header, shown};
+use weir_config::{Template, header_change_error, shown};
 
-use crate::input::{Encoding, Notes, Record};
+use crate::input::{Encoding, Diagnostics, Record};
 use crate::model::Plugin;
 use crate::routes::has_template;
 use crate::section::OptionalKeys as _;
 
 /// What Kong does to a name, in its order, with what Weir calls it.
-const KINDS: [(&str, &str); 5] = [
+const OPERATIONS: [(&str, &str); 5] = [
     ("remove", "remove"),
     ("rename", "rename"),
     ("replace", "replace"),
@@ -22,7 +22,7 @@ const KINDS: [(&str, &str); 5] = [
 
 /// The message that a plugin changes. Only values for requests are templates, in Kong and in Weir, and only those can be secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Message {
+enum Direction {
     Request,
     Response,
 }
@@ -35,33 +35,33 @@ struct Change<'a> {
 }
 
 /// The keys of a route that `request-transformer` becomes, with what they hold.
-pub(crate) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, Item)> {
+pub(crate) fn request(plugin: &Plugin<'_>, notes: &Diagnostics) -> Vec<(&'static str, Item)> {
     let config = &plugin.config;
     if let Some(method) = config.text("http_method") {
         let problem = format!("changing the method to {} is not supported", shown(method));
-        config.differs("http_method", problem, "the method is unchanged");
+        config.warn("http_method", problem, "the method is unchanged");
     }
-    let parts = KINDS.map(|(kind, name)| (config.record(kind), name));
+    let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
     let uri = parts.iter().find_map(|(part, _)| part.text("uri"));
-    let headers = changes(&parts, "headers", Message::Request, notes);
+    let headers = changes(&parts, "headers", Direction::Request, notes);
     let (host, headers): (Vec<_>, Vec<_>) = headers
         .into_iter()
         .partition(|change| change.name.eq_ignore_ascii_case("host"));
-    let mut rewrite = Item::section(&config.at.origin);
+    let mut rewrite = Item::section(&config.location.origin);
     if let Some(host) = host.iter().find(|change| change.kind == "replace") {
         if has_template(host.value) {
-            template(config, host.name, notes);
+            report_template(config, host.name, notes);
         } else {
             rewrite.set("host", host.value);
         }
     }
     // What is worked out for each request is for `path_template`.
     rewrite.set_some("path", uri.filter(|uri| !has_template(uri)));
-    let headers = possible(config, headers, notes);
-    let headers = section(config, &headers, is_same_field, Message::Request, notes);
-    let query = changes(&parts, "querystring", Message::Request, notes);
+    let headers = supported(config, headers, notes);
+    let headers = section(config, &headers, is_same_header, Direction::Request, notes);
+    let query = changes(&parts, "querystring", Direction::Request, notes);
     // Parameters compare with case.
-    let query = section(config, &query, str::eq, Message::Request, notes);
+    let query = section(config, &query, str::eq, Direction::Request, notes);
     finish(config, &parts, notes);
     let mut keys = vec![
         ("rewrite", rewrite),
@@ -73,15 +73,15 @@ pub(crate) fn request(plugin: &Plugin<'_>, notes: &Notes) -> Vec<(&'static str, 
 }
 
 /// Removes `fields` from requests as well, unless `changes` say what they are.
-pub(crate) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
+pub(crate) fn remove_headers(mut changes: Item, fields: &[&str]) -> Item {
     let kinds = ["rename", "replace", "default", "set", "add"];
-    let is_told = |field: &str| {
+    let is_changed = |field: &str| {
         let mut kinds = kinds.iter().filter_map(|kind| changes.get(kind));
-        kinds.any(|kind| kind.keys().any(|name| is_same_field(name, field)))
+        kinds.any(|kind| kind.keys().any(|name| is_same_header(name, field)))
     };
     let fields = fields
         .iter()
-        .filter(|field| !is_told(field) && refused_header(field, "").is_none());
+        .filter(|field| !is_changed(field) && header_change_error(field, "").is_none());
     let removed: Vec<_> = fields.map(|field| field.to_ascii_lowercase()).collect();
     changes.extend("remove", removed);
     changes
@@ -90,10 +90,10 @@ pub(crate) fn without_fields(mut changes: Item, fields: &[&str]) -> Item {
 /// What `response-transformer` changes; Kong does so to its own errors, too.
 pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     let (config, notes) = (&plugin.config, plugin.config.notes);
-    let parts = KINDS.map(|(kind, name)| (config.record(kind), name));
-    let changes = changes(&parts, "headers", Message::Response, notes);
-    let changes = possible(config, changes, notes);
-    let mut item = section(config, &changes, is_same_field, Message::Response, notes);
+    let parts = OPERATIONS.map(|(kind, name)| (config.record(kind), name));
+    let changes = changes(&parts, "headers", Direction::Response, notes);
+    let changes = supported(config, changes, notes);
+    let mut item = section(config, &changes, is_same_header, Direction::Response, notes);
     finish(config, &parts, notes);
     if item.is_empty() {
         return None;
@@ -102,61 +102,61 @@ pub(crate) fn response(plugin: &Plugin<'_>) -> Option<Item> {
     Some(item)
 }
 
-fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Notes) {
+fn finish(config: &Record<'_>, parts: &[(Record<'_>, &str)], notes: &Diagnostics) {
     let problem = "body transformations are not supported";
     let instead = "bodies are forwarded unchanged";
     for (part, _) in parts {
         for key in ["body", "json"] {
-            if part.is_given(key) {
-                part.differs(key, problem, instead);
+            if part.is_set(key) {
+                part.warn(key, problem, instead);
             }
         }
-        part.pass_over(&["if_status", "json_types"]);
-        part.finish();
+        part.ignore(&["if_status", "json_types"]);
+        part.reject_unknown();
     }
     // What the `-advanced` ones have beside these.
     for (section, keys) in [("allow", ["body", "json"]), ("transform", ["functions", "json"])] {
         let section = config.record(section);
-        if keys.iter().any(|key| section.is_given(key)) {
-            notes.differs(&section.at, problem, instead);
+        if keys.iter().any(|key| section.is_set(key)) {
+            notes.warn(&section.location, problem, instead);
         }
-        section.finish();
+        section.reject_unknown();
     }
-    config.pass_over(&["dots_in_keys"]);
-    config.finish();
+    config.ignore(&["dots_in_keys"]);
+    config.reject_unknown();
 }
 
 /// Whether Weir works out all that `value` has for each request, too.
-fn is_worked_out(value: &str) -> bool {
-    matches!(Template::parse(value), Ok(Some(template)) if !template.has_other_parts())
+fn is_supported(value: &str) -> bool {
+    matches!(Template::parse(value), Ok(Some(report_template)) if !report_template.has_unparsed_parts())
 }
 
 /// All changes under `key`, each as `Name:value`.
 fn changes<'a>(
     parts: &[(Record<'a>, &'static str)],
     key: &'static str,
-    message: Message,
-    notes: &Notes,
+    direction: Direction,
+    notes: &Diagnostics,
 ) -> Vec<Change<'a>> {
     let mut changes = Vec::new();
     for (part, kind) in parts {
-        if part.is_given("if_status") && part.is_given(key) {
+        if part.is_set("if_status") && part.is_set(key) {
             let problem = "transformations that depend on the status are not supported";
-            part.differs("if_status", problem, "these transformations are skipped");
+            part.warn("if_status", problem, "these transformations are skipped");
             continue;
         }
-        for text in part.known_texts(key, "this transformation is skipped") {
+        for text in part.resolved_texts(key, "this transformation is skipped") {
             let (name, value) = text.split_once(':').unwrap_or((text, ""));
             let value = value.trim();
             let is_host = key == "headers" && name.eq_ignore_ascii_case("host");
-            if message == Message::Request && *kind != "rename" && !(is_host && *kind == "replace") {
+            if direction == Direction::Request && *kind != "rename" && !(is_host && *kind == "replace") {
                 notes.substitutions.conceal(value);
             }
-            if message == Message::Request
+            if direction == Direction::Request
                 && has_template(value)
-                && (*kind == "rename" || !is_worked_out(value))
+                && (*kind == "rename" || !is_supported(value))
             {
-                template(part, name, notes);
+                report_template(part, name, notes);
             } else if value.is_empty() && *kind != "remove" {
                 // As in Kong, which has nothing to put there.
             } else {
@@ -168,59 +168,59 @@ fn changes<'a>(
 }
 
 /// Those of `changes` of header fields that Weir can make.
-fn possible<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Notes) -> Vec<Change<'a>> {
-    let is_possible = |change: &Change<'_>| {
+fn supported<'a>(config: &Record<'_>, changes: Vec<Change<'a>>, notes: &Diagnostics) -> Vec<Change<'a>> {
+    let is_valid = |change: &Change<'_>| {
         let problem = match change.kind {
-            "rename" => refused_header(change.name, "").or_else(|| refused_header(change.value, "")),
-            _ => refused_header(change.name, change.value),
+            "rename" => header_change_error(change.name, "").or_else(|| header_change_error(change.value, "")),
+            _ => header_change_error(change.name, change.value),
         };
         if let Some(problem) = &problem {
-            notes.differs(&config.at, problem, "this transformation is skipped");
+            notes.warn(&config.location, problem, "this transformation is skipped");
         }
         problem.is_none()
     };
-    changes.into_iter().filter(is_possible).collect()
+    changes.into_iter().filter(is_valid).collect()
 }
 
-fn template(at: &Record<'_>, name: &str, notes: &Notes) {
+fn report_template(record: &Record<'_>, name: &str, notes: &Diagnostics) {
     let problem = format!("unsupported template in the value of `{}`", shown(name));
-    notes.differs(&at.at, problem, "this transformation is skipped");
+    notes.warn(&record.location, problem, "this transformation is skipped");
 }
 
 /// RFC 9110 §5.1.
-fn is_same_field(one: &str, other: &str) -> bool {
+fn is_same_header(one: &str, other: &str) -> bool {
     one.eq_ignore_ascii_case(other)
 }
 
-/// The changes as Weir has them, of names of which `is_same` tells two apart.
+/// The changes as Weir has them, of names of which `is_duplicate` tells two apart.
 fn section(
     config: &Record<'_>,
     changes: &[Change<'_>],
     is_same: impl Fn(&str, &str) -> bool,
-    message: Message,
-    notes: &Notes,
+    direction: Direction,
+    notes: &Diagnostics,
 ) -> Item {
-    let origin = &config.at.origin;
+    let origin = &config.location.origin;
     let mut sections =
         ["rename", "replace", "default", "set", "add"].map(|kind| (kind, Item::section(origin)));
     let mut removed = Vec::new();
-    for (at, change) in changes.iter().enumerate() {
+    for (index, change) in changes.iter().enumerate() {
         let is_same = |other: &&Change<'_>| is_same(other.name, change.name);
-        if changes[..at].iter().any(|other| is_same(&other)) {
+        if changes[..index].iter().any(|other| is_same(&other)) {
             continue;
         }
-        let of_name: Vec<_> = changes.iter().filter(is_same).collect();
-        let outcome = outcome(&of_name);
-        if outcome.loses {
+        let same_name: Vec<_> = changes.iter().filter(is_same).collect();
+        let net = combine(&same_name);
+        if net.is_lossy {
             let problem = format!(
                 "unsupported combination of transformations for `{}`",
                 shown(change.name)
             );
-            notes.differs(&config.at, problem, "only the first is applied");
+            notes.warn(&config.location, problem, "only the first is applied");
         }
-        for (kind, values) in outcome.changes {
+        for (kind, values) in net.changes {
             let item = |value: &&str| {
-                let secret = match message == Message::Response || kind == "rename" {
+                let secret = match direction == Direction::Response || kind == "rename" {
                     true => Secret::literal(*value),
                     false if has_template(value) => notes.substitutions.secret(value, Encoding::Plain),
                     false => notes.substitutions.secret(value, Encoding::Template),
@@ -245,15 +245,15 @@ fn section(
 }
 
 /// What all changes of one name come to.
-struct Outcome<'a> {
+struct NetChanges<'a> {
     changes: Vec<(&'static str, Vec<&'a str>)>,
     /// Something is left out.
-    loses: bool,
+    is_lossy: bool,
 }
 
-fn outcome<'a>(of_name: &[&Change<'a>]) -> Outcome<'a> {
+fn combine<'a>(same_name: &[&Change<'a>]) -> NetChanges<'a> {
     let values = |kind: &str| -> Vec<&'a str> {
-        let of_kind = of_name.iter().filter(|change| change.kind == kind);
+        let of_kind = same_name.iter().filter(|change| change.kind == kind);
         of_kind.map(|change| change.value).collect()
     };
     let [removed, renamed, replaced, default, added] =
@@ -269,31 +269,31 @@ fn outcome<'a>(of_name: &[&Change<'a>]) -> Outcome<'a> {
         } else {
             ("set", first(new))
         };
-        let loses = if default.is_empty() {
+        let is_lossy = if default.is_empty() {
             added.len() > 1
         } else {
             !added.is_empty()
         };
-        return Outcome {
+        return NetChanges {
             changes: vec![change],
-            loses,
+            is_lossy,
         };
     }
     if !renamed.is_empty() {
-        let loses = !default.is_empty() || !added.is_empty();
-        return Outcome {
+        let is_lossy = !default.is_empty() || !added.is_empty();
+        return NetChanges {
             changes: vec![("rename", last(&renamed))],
-            loses,
+            is_lossy,
         };
     }
-    let kept = [("replace", last(&replaced)), ("default", first(&default))];
-    let mut changes: Vec<_> = kept
+    let retained = [("replace", last(&replaced)), ("default", first(&default))];
+    let mut changes: Vec<_> = retained
         .into_iter()
         .filter(|(_, values)| !values.is_empty())
         .collect();
-    let loses = !changes.is_empty() && !added.is_empty();
+    let is_lossy = !changes.is_empty() && !added.is_empty();
     if changes.is_empty() {
         changes.push(("add", added));
     }
-    Outcome { changes, loses }
+    NetChanges { changes, is_lossy }
 }

@@ -9,47 +9,47 @@ pub(crate) struct Comparison {
     pub(crate) value: String,
 }
 
-/// The parts of `text` that all have to hold, each a list of which one has to; `None` where there is more to it.
+/// The parts of `string` that all have to hold, each a list of which one has to; `None` where there is more to it.
 pub(crate) fn parse(text: &str) -> Option<Vec<Vec<Comparison>>> {
-    let mut reader = Reader { rest: text };
+    let mut parser = Parser { rest: text };
     let mut all = Vec::new();
     loop {
-        all.push(reader.any()?);
-        if reader.rest.trim_start().is_empty() {
+        all.push(parser.alternatives()?);
+        if parser.rest.trim_start().is_empty() {
             return Some(all);
         }
-        reader.take("&&")?;
+        parser.consume("&&")?;
     }
 }
 
-struct Reader<'t> {
+struct Parser<'t> {
     rest: &'t str,
 }
 
-impl<'t> Reader<'t> {
-    fn take(&mut self, token: &str) -> Option<()> {
+impl<'t> Parser<'t> {
+    fn consume(&mut self, token: &str) -> Option<()> {
         self.rest = self.rest.trim_start().strip_prefix(token)?;
         Some(())
     }
 
-    fn any(&mut self) -> Option<Vec<Comparison>> {
-        if self.take("(").is_none() {
+    fn alternatives(&mut self) -> Option<Vec<Comparison>> {
+        if self.consume("(").is_none() {
             return Some(vec![self.comparison()?]);
         }
         let mut any = vec![self.comparison()?];
-        while self.take("||").is_some() {
+        while self.consume("||").is_some() {
             any.push(self.comparison()?);
         }
-        self.take(")")?;
+        self.consume(")")?;
         let is_one_kind = any.iter().all(|one| one.field == any[0].field);
         is_one_kind.then_some(any)
     }
 
     fn comparison(&mut self) -> Option<Comparison> {
         let is_name = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_';
-        let field = self.while_true(is_name);
-        let operator = self.while_true(|c| "=^~!".contains(c));
-        let value = self.text()?;
+        let field = self.take_while(is_name);
+        let operator = self.take_while(|c| "=^~!".contains(c));
+        let value = self.string()?;
         (!field.is_empty() && !operator.is_empty()).then_some(Comparison {
             field,
             operator,
@@ -57,7 +57,7 @@ impl<'t> Reader<'t> {
         })
     }
 
-    fn while_true(&mut self, is_part: impl Fn(char) -> bool) -> String {
+    fn take_while(&mut self, is_part: impl Fn(char) -> bool) -> String {
         let text = self.rest.trim_start();
         let (part, rest) = text.split_at(text.find(|c| !is_part(c)).unwrap_or(text.len()));
         self.rest = rest;
@@ -65,7 +65,7 @@ impl<'t> Reader<'t> {
     }
 
     /// `r#"as it stands"#`, or `"text"` in which a backslash stands before what is meant.
-    fn text(&mut self) -> Option<String> {
+    fn string(&mut self) -> Option<String> {
         let text = self.rest.trim_start();
         if let Some(raw) = text.strip_prefix("r#\"") {
             let (value, rest) = raw.split_once("\"#")?;

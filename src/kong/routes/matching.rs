@@ -8,25 +8,25 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 use weir_config::document::Secret;
-use weir_config::{At, Pattern, plain_beginning, shown};
+use weir_config::{Location, Pattern, required_prefix, shown};
 
 use super::expression::{self, Comparison};
 use super::path_regex::for_encoded_paths;
-use super::priority::{Host, Path, Unit};
-use crate::input::{Encoding, Notes, Record};
+use super::priority::{Host, Path, Matcher};
+use crate::input::{Encoding, Diagnostics, Record};
 
 /// Routes with an expression go before all others, by their priority.
 const EXPRESSION_BITS: u64 = 0xff << 56;
 /// Regular expressions go before plain paths, by their priority.
 const REGEX_BIT: u64 = 1 << 51;
-const PLAIN_HOSTS_BIT: u64 = 1 << 60;
+const EXACT_HOSTS_BIT: u64 = 1 << 60;
 
 /// What a route takes.
 pub(crate) struct Conditions {
     hosts: Vec<Host>,
     paths: Vec<Path>,
     /// With these begin the paths that Weir cannot match, of which nobody may ask for any.
-    closed: Vec<Path>,
+    closed_paths: Vec<Path>,
     /// Weir has not all of the conditions, and nobody may ask for what meets the others.
     is_closed: bool,
     methods: Vec<String>,
@@ -34,30 +34,30 @@ pub(crate) struct Conditions {
     /// Otherwise it takes all, which Kong ranks below `/`.
     has_paths: bool,
     /// How many kinds of conditions it has.
-    kinds: u64,
+    kind_count: u64,
     regex_priority: u64,
     /// That of a route with an expression, which goes before all others.
-    rank: Option<u64>,
+    expression_rank: Option<u64>,
 }
 
 /// What a route says in lists, or in an expression that says the same.
 #[derive(Default)]
-struct Said {
+struct MatchLists {
     paths: Vec<String>,
     hosts: Vec<String>,
     methods: Vec<String>,
 }
 
-impl Said {
+impl MatchLists {
     /// `None` where lists cannot say it.
-    fn of_expression(text: &str) -> Option<Self> {
-        let mut said = Self::default();
+    fn from_expression(text: &str) -> Option<Self> {
+        let mut lists = Self::default();
         for any in expression::parse(text)? {
             let kind = &any.first()?.field;
             let list = match kind.as_str() {
-                "http.path" => &mut said.paths,
-                "http.host" => &mut said.hosts,
-                "http.method" => &mut said.methods,
+                "http.path" => &mut lists.paths,
+                "http.host" => &mut lists.hosts,
+                "http.method" => &mut lists.methods,
                 _ => return None,
             };
             // Two of a kind would both have to hold.
@@ -83,17 +83,17 @@ impl Said {
                 });
             }
         }
-        Some(said)
+        Some(lists)
     }
 }
 
 impl Conditions {
     /// One for each path that the route takes, with the rank that Kong gives it, and one for each that is closed.
-    pub(crate) fn units(&self) -> (Vec<Unit>, Vec<Unit>) {
-        let pattern = Path::Pattern(String::new());
-        let open = self.paths.iter().map(|path| self.unit(path, path));
+    pub(crate) fn matches(&self) -> (Vec<Matcher>, Vec<Matcher>) {
+        let pattern = Path::Regex(String::new());
+        let open = self.paths.iter().map(|path| self.matcher(path, path));
         // These stand for regular expressions.
-        let closed = self.closed.iter().map(|path| self.unit(path, &pattern));
+        let closed = self.closed_paths.iter().map(|path| self.matcher(path, &pattern));
         if self.is_closed {
             (Vec::new(), open.chain(closed).collect())
         } else {
@@ -102,113 +102,113 @@ impl Conditions {
     }
 
     /// That of `path`, which ranks as `like`.
-    fn unit(&self, path: &Path, like: &Path) -> Unit {
+    fn matcher(&self, path: &Path, ranked_as: &Path) -> Matcher {
         let is_plain = |host: &Host| matches!(host, Host::Exact(_));
-        let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * PLAIN_HOSTS_BIT;
+        let hosts = u64::from(!self.hosts.is_empty() && self.hosts.iter().all(is_plain)) * EXACT_HOSTS_BIT;
         let headers = (self.headers.len() as u64).min(255) << 52;
-        let path_rank = match like {
-            Path::Pattern(_) => REGEX_BIT | (self.regex_priority & 0xffff_ffff) << 19,
-            Path::Start(_) if !self.has_paths => 0,
-            Path::Start(start) => start.len() as u64 & 0x7_ffff,
+        let path_rank = match ranked_as {
+            Path::Regex(_) => REGEX_BIT | (self.regex_priority & 0xffff_ffff) << 19,
+            Path::Prefix(_) if !self.has_paths => 0,
+            Path::Prefix(start) => start.len() as u64 & 0x7_ffff,
         };
-        Unit {
+        Matcher {
             rank: self
-                .rank
-                .unwrap_or(self.kinds << 61 | hosts | headers | path_rank),
+                .expression_rank
+                .unwrap_or(self.kind_count << 61 | hosts | headers | path_rank),
             hosts: self.hosts.clone(),
             path: path.clone(),
             methods: self.methods.clone(),
             headers: self.headers.clone(),
-            is_plain_only: false,
+            is_http_only: false,
         }
     }
 }
 
 /// Reads what a route takes.
 #[derive(Clone, Copy)]
-pub(crate) struct Reader<'n> {
+pub(crate) struct MatchReader<'n> {
     /// Whether a path is a regular expression when it has other characters than a plain one.
-    pub(crate) has_unmarked_patterns: bool,
+    pub(crate) has_implicit_regex: bool,
     /// Whether a plugin may keep callers out of the route.
-    pub(crate) is_guarded: bool,
-    pub(crate) notes: &'n Notes,
+    pub(crate) is_protected: bool,
+    pub(crate) notes: &'n Diagnostics,
 }
 
-impl Reader<'_> {
+impl MatchReader<'_> {
     /// `None` for a route that takes no HTTP request, or that can be left out because Weir does not know which.
     pub(crate) fn conditions(self, record: &Record<'_>) -> Option<Conditions> {
         let notes = self.notes;
         if record.text("path_handling") == Some("v1") {
             let instead = "paths are joined as in `v0`, the default since Kong 3.0";
-            let at = record.at_of("path_handling");
-            notes.differs_beside(&at, "`v1` is not supported", instead);
+            let at = record.location_of("path_handling");
+            notes.warn_harmless(&at, "`v1` is not supported", instead);
         }
         let protocols = record.texts("protocols");
         let is_http =
             |protocol: &&str| matches!(*protocol, "http" | "https" | "grpc" | "grpcs" | "ws" | "wss");
         if !protocols.is_empty() && !protocols.iter().all(is_http) {
             let problem = format!("unsupported protocols: {}", protocols.join(", "));
-            record.differs("protocols", problem, "the route is skipped");
+            record.warn("protocols", problem, "the route is skipped");
             return None;
         }
         let mut is_closed = false;
         for key in ["sources", "destinations"] {
-            if record.is_given(key) {
-                self.miss(record, key, "this match condition is not supported");
+            if record.is_set(key) {
+                self.report_unsupported(record, key, "this match condition is not supported");
                 is_closed = true;
             }
         }
         let texts = |key: &'static str| record.texts(key).into_iter().map(str::to_owned).collect();
         let expression = record.text("expression");
-        let said = match expression.map(Said::of_expression) {
-            None => Said {
+        let lists = match expression.map(MatchLists::from_expression) {
+            None => MatchLists {
                 paths: texts("paths"),
                 hosts: texts("hosts"),
                 methods: texts("methods"),
             },
-            Some(Some(said)) => said,
-            Some(None) if self.is_guarded => {
+            Some(Some(lists)) => lists,
+            Some(None) if self.is_protected => {
                 let problem = "the expression is not supported, and the route may be protected by a plugin";
                 let remedy = "rewrite it with `paths`, `hosts` and `methods`";
-                record.wrong("expression", problem, remedy);
+                record.error("expression", problem, remedy);
                 return None;
             }
             Some(None) => {
-                self.miss(record, "expression", "the expression is not supported");
+                self.report_unsupported(record, "expression", "the expression is not supported");
                 return None;
             }
         };
-        let has_server_names = record.is_given("snis");
+        let has_server_names = record.is_set("snis");
         if has_server_names {
             let problem = "matching by SNI is not supported";
             let instead = "the route matches any server name, use `hosts` to restrict it";
-            record.differs("snis", problem, instead);
+            record.warn("snis", problem, instead);
         }
-        let hosts = hosts(&said.hosts, &record.at_of("hosts"), notes);
-        let (paths, closed) = self.paths(&said.paths, &record.at_of("paths"));
-        let mut methods = said.methods;
+        let hosts = hosts(&lists.hosts, &record.location_of("hosts"), notes);
+        let (paths, closed) = self.paths(&lists.paths, &record.location_of("paths"));
+        let mut methods = lists.methods;
         let has_methods = !methods.is_empty();
         methods.retain(|method| !matches!(method.as_str(), "TRACE" | "CONNECT"));
         if has_methods && methods.is_empty() {
-            record.differs(
+            record.warn(
                 "methods",
                 "TRACE and CONNECT are not supported",
                 "the route is skipped",
             );
             return None;
         }
-        let headers = record.named_texts("headers").into_iter();
+        let headers = record.text_map("headers").into_iter();
         let headers: Vec<_> = headers.map(|one| header(one, self.notes)).collect();
         let has_headers = !headers.is_empty();
         let is_known = |(_, pattern): &(String, Secret)| Pattern::try_new(&pattern.text).is_ok();
         let (mut headers, unknown): (Vec<_>, Vec<_>) = headers.into_iter().partition(is_known);
         for (name, _) in &unknown {
             let problem = format!("unsupported regular expression for header `{}`", shown(name));
-            self.miss(record, "headers", problem);
+            self.report_unsupported(record, "headers", problem);
             is_closed = true;
         }
         headers.sort_by(|a, b| (&a.0, &a.1.text).cmp(&(&b.0, &b.1.text)));
-        let has_paths = !said.paths.is_empty();
+        let has_paths = !lists.paths.is_empty();
         let kinds = [
             has_methods,
             !hosts.is_empty(),
@@ -216,113 +216,113 @@ impl Reader<'_> {
             has_paths,
             has_server_names,
         ];
-        let is_known = (!is_closed || self.is_guarded) && !(paths.is_empty() && closed.is_empty());
+        let is_known = (!is_closed || self.is_protected) && !(paths.is_empty() && closed.is_empty());
         is_known.then(|| Conditions {
             hosts,
             paths,
-            closed,
+            closed_paths: closed,
             is_closed,
             methods,
             headers,
             has_paths,
-            kinds: kinds.into_iter().map(u64::from).sum(),
-            regex_priority: record.value("regex_priority", "integer").unwrap_or(0),
-            rank: expression.map(|_| {
-                let priority = record.value::<u64>("priority", "integer").unwrap_or(0);
+            kind_count: kinds.into_iter().map(u64::from).sum(),
+            regex_priority: record.parse("regex_priority", "integer").unwrap_or(0),
+            expression_rank: expression.map(|_| {
+                let priority = record.parse::<u64>("priority", "integer").unwrap_or(0);
                 EXPRESSION_BITS | priority
             }),
         })
     }
 
     /// Notes a condition that Weir does not have.
-    fn miss(self, record: &Record<'_>, key: &str, problem: impl Into<String>) {
-        let instead = if self.is_guarded {
+    fn report_unsupported(self, record: &Record<'_>, key: &str, problem: impl Into<String>) {
+        let instead = if self.is_protected {
             "the route may be protected by a plugin, so all requests that match its other conditions get \
              503"
         } else {
             "the route is skipped, so its requests match other routes or get 404"
         };
-        record.differs(key, problem, instead);
+        record.warn(key, problem, instead);
     }
 
     /// The paths that the route takes, which are all if it says none, and the beginnings of those that are closed.
-    fn paths(self, written: &[String], at: &At) -> (Vec<Path>, Vec<Path>) {
+    fn paths(self, written: &[String], at: &Location) -> (Vec<Path>, Vec<Path>) {
         if written.is_empty() {
-            return (vec![Path::Start("/".to_owned())], Vec::new());
+            return (vec![Path::Prefix("/".to_owned())], Vec::new());
         }
         let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"-._~/%".contains(&b);
         let (mut paths, mut closed) = (Vec::new(), Vec::new());
         for text in written {
             let marked = text.strip_prefix('~');
             let unmarked =
-                Some(text.as_str()).filter(|text| self.has_unmarked_patterns && !text.bytes().all(is_plain));
+                Some(text.as_str()).filter(|text| self.has_implicit_regex && !text.bytes().all(is_plain));
             let Some(pattern) = marked.or(unmarked) else {
                 if text.starts_with('/') && text.contains(['?', '<', '[', '{', '\\', '|', '^']) {
                     let problem = format!("invalid path `{}`", shown(text));
-                    let pattern = with_parameters(text);
+                    let pattern = template_to_regex(text);
                     let remedy = format!(
                         "regular expressions must start with `~`: use `~{}`",
                         shown(&pattern)
                     );
-                    self.notes.wrong(at, problem, remedy);
+                    self.notes.error(at, problem, remedy);
                     continue;
                 }
-                add(&mut paths, Path::Start(text.clone()));
+                push_unique(&mut paths, Path::Prefix(text.clone()));
                 continue;
             };
             let pattern = &for_encoded_paths(pattern.trim_start_matches('^'));
             let Err(error) = Pattern::try_new(pattern) else {
-                add(&mut paths, Path::Pattern(pattern.clone()));
+                push_unique(&mut paths, Path::Regex(pattern.clone()));
                 continue;
             };
             let problem = format!("unsupported regular expression `{}`: {error}", shown(text));
-            let instead = if self.is_guarded {
-                let beginning = closed_beginning(pattern);
+            let instead = if self.is_protected {
+                let beginning = closed_prefix(pattern);
                 let instead = format!(
                     "the route may be protected by a plugin, so all paths that start with `{}` get 503",
                     shown(&beginning)
                 );
-                add(&mut closed, Path::Start(beginning));
+                push_unique(&mut closed, Path::Prefix(beginning));
                 instead
             } else {
                 "the route does not match this path".to_owned()
             };
-            self.notes.differs(at, problem, instead);
+            self.notes.warn(at, problem, instead);
         }
         (paths, closed)
     }
 }
 
 /// The regular expression for a `path` in which `{NAME}` stands for what may be anything, as OpenAPI writes it.
-fn with_parameters(path: &str) -> Cow<'_, str> {
+fn template_to_regex(path: &str) -> Cow<'_, str> {
     static PARAMETER: LazyLock<Regex> =
         LazyLock::new(|| Regex::new(r"\{([A-Za-z_][A-Za-z0-9_]*)\}").expect("a valid pattern"));
     PARAMETER.replace_all(path, "(?<$1>[^/]+)")
 }
 
 /// Appends `value` unless `values` has it.
-fn add<T: PartialEq>(values: &mut Vec<T>, value: T) {
+fn push_unique<T: PartialEq>(values: &mut Vec<T>, value: T) {
     if !values.contains(&value) {
         values.push(value);
     }
 }
 
 /// A path with which all begin that `pattern` matches.
-fn closed_beginning(pattern: &str) -> String {
-    let plain = plain_beginning(pattern);
+fn closed_prefix(pattern: &str) -> String {
+    let plain = required_prefix(pattern);
     // It may not end within an encoded character, nor in what would be a dot segment.
     let whole = plain.split('%').next().unwrap_or_default().trim_end_matches('.');
     let is_rooted = whole.starts_with('/');
     if is_rooted { whole } else { "/" }.to_owned()
 }
 
-fn hosts(written: &[String], at: &At, notes: &Notes) -> Vec<Host> {
+fn hosts(written: &[String], at: &Location, notes: &Diagnostics) -> Vec<Host> {
     let read = |text: &String| {
         let text = text.to_ascii_lowercase();
         let is_at_an_end = !text.trim_start_matches('*').trim_end_matches('*').contains('*');
         if !is_at_an_end {
             let problem = format!("host `{}` has a wildcard in the middle", shown(&text));
-            notes.wrong(
+            notes.error(
                 at,
                 problem,
                 "put the wildcard at the start or end, as Kong requires",
@@ -334,7 +334,7 @@ fn hosts(written: &[String], at: &At, notes: &Notes) -> Vec<Host> {
         };
         if let Some(port) = port {
             let problem = format!("matching by port ({}) is not supported", shown(port));
-            notes.differs(at, problem, "the route matches the host on any port");
+            notes.warn(at, problem, "the route matches the host on any port");
         }
         if let Some(end) = host.strip_prefix('*') {
             Host::Suffix(end.to_owned())
@@ -349,13 +349,13 @@ fn hosts(written: &[String], at: &At, notes: &Notes) -> Vec<Host> {
     }
     let mut hosts: Vec<Host> = Vec::new();
     for host in written.iter().map(read) {
-        add(&mut hosts, host);
+        push_unique(&mut hosts, host);
     }
     hosts
 }
 
 /// A header field and the pattern that one of its lines has to match: Kong compares without case.
-fn header((name, values): (&str, Vec<&str>), notes: &Notes) -> (String, Secret) {
+fn header((name, values): (&str, Vec<&str>), notes: &Diagnostics) -> (String, Secret) {
     let mut pattern = Secret::literal("(?i)");
     for (index, value) in values.into_iter().enumerate() {
         let (before, value, encoding, after) = match value.strip_prefix("~*") {
@@ -363,7 +363,7 @@ fn header((name, values): (&str, Vec<&str>), notes: &Notes) -> (String, Secret) 
             None => ("", value, Encoding::Regex, ""),
         };
         pattern.text.extend([if index == 0 { "" } else { "|" }, before]);
-        pattern = pattern.followed_by(notes.substitutions.secret(value, encoding));
+        pattern = pattern.concat(notes.substitutions.secret(value, encoding));
         pattern.text.push_str(after);
     }
     (name.to_ascii_lowercase(), pattern)

@@ -14,7 +14,7 @@ mod path_regex;
 mod path_template;
 mod priority;
 
-pub(crate) use draft::{Draft, Way, drafts};
-pub use path_regex::beginning;
-pub(crate) use path_regex::stripping;
+pub(crate) use draft::{RouteDraft, Handling, drafts};
+pub use path_regex::prefix_regex;
+pub(crate) use path_regex::strip_rewrite;
 pub(crate) use path_template::{has_template, path_template};

@@ -3,15 +3,15 @@
 
 use std::fmt::Write as _;
 
-use weir_config::At;
+use weir_config::Location;
 use weir_config::document::Item;
 
 /// What means something in a regular expression, and stands for itself behind a backslash.
-const ESCAPED: &str = "{}|^\\<>\"` ";
+const ENCODED_CHARS: &str = "{}|^\\<>\"` ";
 
 /// `pattern` for paths in which all but the letters and signs of a URL are percent-encoded.
 pub(crate) fn for_encoded_paths(pattern: &str) -> String {
-    let mut written = String::with_capacity(pattern.len());
+    let mut output = String::with_capacity(pattern.len());
     let mut rest = pattern;
     while let Some(c) = rest.chars().next() {
         let after = rest.get(c.len_utf8()..).unwrap_or_default();
@@ -23,39 +23,39 @@ pub(crate) fn for_encoded_paths(pattern: &str) -> String {
                     .get(escaped.len_utf8().min(after.len())..)
                     .unwrap_or_default();
                 match escaped {
-                    's' => written.push_str("(?:%20)"),
-                    c if ESCAPED.contains(c) || !c.is_ascii() => push_encoded(&mut written, c),
-                    c => written.extend(['\\', c]),
+                    's' => output.push_str("(?:%20)"),
+                    c if ENCODED_CHARS.contains(c) || !c.is_ascii() => push_encoded(&mut output, c),
+                    c => output.extend(['\\', c]),
                 }
             }
             // The name of a group has brackets of its own.
             '(' if after.starts_with("?<") || after.starts_with("?P<") => {
                 let end = after.find('>').map_or(after.len(), |end| end + 1);
-                let (name, behind) = after.split_at(end);
-                written.push('(');
-                written.push_str(name);
-                rest = behind;
+                let (name, tail) = after.split_at(end);
+                output.push('(');
+                output.push_str(name);
+                rest = tail;
             }
             '[' => {
                 let end = class_end(after);
-                let (class, behind) = after.split_at(end);
-                push_class(&mut written, class);
-                rest = behind.strip_prefix(']').unwrap_or(behind);
+                let (class, tail) = after.split_at(end);
+                push_class(&mut output, class);
+                rest = tail.strip_prefix(']').unwrap_or(tail);
             }
-            '<' | '>' | '"' | '`' | ' ' => push_encoded(&mut written, c),
-            c if !c.is_ascii() => push_encoded(&mut written, c),
-            c => written.push(c),
+            '<' | '>' | '"' | '`' | ' ' => push_encoded(&mut output, c),
+            c if !c.is_ascii() => push_encoded(&mut output, c),
+            c => output.push(c),
         }
     }
-    written
+    output
 }
 
 /// Where the class ends that begins before `text`: its first sign may be a bracket.
 fn class_end(text: &str) -> usize {
     let mut is_escaped = false;
-    let begins = usize::from(text.starts_with('^'));
+    let start = usize::from(text.starts_with('^'));
     let end = text.char_indices().find(|(at, c)| {
-        let ends = *c == ']' && !is_escaped && *at > begins;
+        let ends = *c == ']' && !is_escaped && *at > start;
         is_escaped = *c == '\\' && !is_escaped;
         ends
     });
@@ -63,16 +63,16 @@ fn class_end(text: &str) -> usize {
 }
 
 /// Writes the class of the signs in `class`: those that stand encoded have three characters, and so no place in one.
-fn push_class(written: &mut String, class: &str) {
+fn push_class(output: &mut String, class: &str) {
     let is_encoded = |c: &char| !c.is_ascii() || *c == ' ';
     let others: Vec<char> = class.chars().filter(is_encoded).collect();
     let has_space = class.contains("\\s") && !others.contains(&' ');
-    let signs: Vec<char> = class.chars().collect();
-    let has_range = signs
+    let chars: Vec<char> = class.chars().collect();
+    let has_range = chars
         .windows(3)
-        .any(|signs| matches!(signs, [a, '-', b] if is_encoded(a) || is_encoded(b)));
+        .any(|chars| matches!(chars, [a, '-', b] if is_encoded(a) || is_encoded(b)));
     if class.starts_with('^') || has_range || (others.is_empty() && !has_space) {
-        let _ = write!(written, "[{class}]");
+        let _ = write!(output, "[{class}]");
         return;
     }
     let plain: String = class
@@ -80,28 +80,28 @@ fn push_class(written: &mut String, class: &str) {
         .chars()
         .filter(|c| !is_encoded(c))
         .collect();
-    written.push_str("(?:");
+    output.push_str("(?:");
     if !plain.is_empty() {
-        let _ = write!(written, "[{plain}]|");
+        let _ = write!(output, "[{plain}]|");
     }
     for (at, c) in others.into_iter().chain(has_space.then_some(' ')).enumerate() {
-        written.push_str(if at == 0 { "" } else { "|" });
-        push_encoded(written, c);
+        output.push_str(if at == 0 { "" } else { "|" });
+        push_encoded(output, c);
     }
-    written.push(')');
+    output.push(')');
 }
 
-fn push_encoded(written: &mut String, c: char) {
-    written.push_str("(?:");
+fn push_encoded(output: &mut String, c: char) {
+    output.push_str("(?:");
     for byte in c.encode_utf8(&mut [0; 4]).bytes() {
-        let _ = write!(written, "%{byte:02X}");
+        let _ = write!(output, "%{byte:02X}");
     }
-    written.push(')');
+    output.push(')');
 }
 
 /// A pattern for whole paths whose beginning `pattern` matches.
 #[must_use]
-pub fn beginning(pattern: &str) -> String {
+pub fn prefix_regex(pattern: &str) -> String {
     let is_simple = !pattern.contains('|');
     match pattern.strip_suffix('$') {
         Some(whole) if is_simple && !whole.ends_with('\\') => whole.to_owned(),
@@ -111,13 +111,13 @@ pub fn beginning(pattern: &str) -> String {
 }
 
 /// The rewrite that removes what one of `patterns` matches.
-pub(crate) fn stripping(at: &At, patterns: &[String]) -> Item {
+pub(crate) fn strip_rewrite(location: &Location, patterns: &[String]) -> Item {
     let names = regex::Regex::new(r"\(\?P?<[A-Za-z_][A-Za-z0-9_.\[\]]*>").expect("a valid pattern");
     let unnamed = patterns
         .iter()
         .map(|pattern| names.replace_all(pattern, "(").into_owned());
     let unnamed: Vec<_> = unnamed.collect();
-    let mut rewrite = Item::section(&at.origin);
+    let mut rewrite = Item::section(&location.origin);
     rewrite.set("regex", format!("(?:{})(?P<rest>.*)", unnamed.join("|")));
     rewrite.set("replacement", "${rest}");
     rewrite
@@ -135,7 +135,7 @@ mod tests {
             (r"/a\$", r"/a\$.*"),
             ("/a|/b$", "(?:/a|/b$).*"),
         ] {
-            assert_eq!(beginning(pattern), expected);
+            assert_eq!(prefix_regex(pattern), expected);
         }
     }
 

@@ -3,11 +3,11 @@
 use weir_config::document::Item;
 use weir_config::{Pattern, Replacement};
 
-use super::path_regex::beginning;
+use super::path_regex::prefix_regex;
 use crate::model::Plugin;
 
 /// Whether `plugin` works out the path for each request.
-pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
+pub(crate) fn has_path_template(plugin: &Plugin<'_>) -> bool {
     let uri = plugin.config.record("replace").text("uri");
     uri.is_some_and(has_template)
 }
@@ -17,25 +17,25 @@ pub(crate) fn works_out_path(plugin: &Plugin<'_>) -> bool {
 ///
 /// # Errors
 /// Weir cannot work it out.
-pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Result<Option<Item>, Untold> {
+pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Result<Option<Item>, BadTemplate> {
     let config = &plugin.config;
     let uri = config.record("replace").text("uri");
     let Some(uri) = uri.filter(|uri| has_template(uri)) else {
         return Ok(None);
     };
-    let regex = beginning(pattern.ok_or(Untold)?);
+    let regex = prefix_regex(pattern.ok_or(BadTemplate)?);
     let mut replacement = String::new();
     let mut rest = uri;
     while let Some((before, after)) = rest.split_once("$(") {
-        let (name, behind) = after.split_once(')').ok_or(Untold)?;
+        let (name, tail) = after.split_once(')').ok_or(BadTemplate)?;
         replacement.push_str(&before.replace('$', "$$"));
-        replacement.push_str(&format!("${{{}}}", capture(name.trim()).ok_or(Untold)?));
-        rest = behind;
+        replacement.push_str(&format!("${{{}}}", capture_name(name.trim()).ok_or(BadTemplate)?));
+        rest = tail;
     }
     replacement.push_str(&rest.replace('$', "$$"));
-    let pattern = Pattern::try_new(&regex).map_err(|_| Untold)?;
-    Replacement::try_new(&replacement, &pattern).map_err(|_| Untold)?;
-    let mut rewrite = Item::section(&config.at.origin);
+    let pattern = Pattern::try_new(&regex).map_err(|_| BadTemplate)?;
+    Replacement::try_new(&replacement, &pattern).map_err(|_| BadTemplate)?;
+    let mut rewrite = Item::section(&config.location.origin);
     rewrite.set("regex", regex);
     rewrite.set("replacement", replacement);
     Ok(Some(rewrite))
@@ -43,10 +43,10 @@ pub(crate) fn path_template(plugin: &Plugin<'_>, pattern: Option<&str>) -> Resul
 
 /// A value that only Kong can work out.
 #[derive(Debug)]
-pub(crate) struct Untold;
+pub(crate) struct BadTemplate;
 
 /// The name or number of the group that `uri_captures.NAME`, `uri_captures['NAME']` or `uri_captures[1]` means.
-fn capture(text: &str) -> Option<&str> {
+fn capture_name(text: &str) -> Option<&str> {
     let rest = text.strip_prefix("uri_captures")?;
     let quoted = |text: &'_ str, quote: char| text.strip_prefix(quote)?.strip_suffix(quote).map(str::len);
     let name = match rest.strip_prefix('.') {
@@ -68,10 +68,10 @@ fn capture(text: &str) -> Option<&str> {
 /// Whether Kong evaluates a part of `value`: a `$` followed by balanced parentheses.
 pub(crate) fn has_template(value: &str) -> bool {
     let mut open = Vec::new();
-    value.match_indices(['(', ')']).any(|(index, sign)| {
-        if sign == "(" {
+    value.match_indices(['(', ')']).any(|(index, paren)| {
+        if paren == "(" {
             open.push(value[..index].ends_with('$'));
         }
-        sign == ")" && open.pop() == Some(true)
+        paren == ")" && open.pop() == Some(true)
     })
 }

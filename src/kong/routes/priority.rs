@@ -10,7 +10,7 @@ use weir_config::document::Secret;
 
 /// One way in which a route takes requests.
 #[derive(Clone, Debug)]
-pub(crate) struct Unit {
+pub(crate) struct Matcher {
     /// Kong tries higher ones first.
     pub(crate) rank: u64,
     /// Any of these; empty: any host.
@@ -21,7 +21,7 @@ pub(crate) struct Unit {
     /// Name and condition, in the order of the names.
     pub(crate) headers: Vec<(String, Secret)>,
     /// Only requests over `http`.
-    pub(crate) is_plain_only: bool,
+    pub(crate) is_http_only: bool,
 }
 
 /// A host as Kong has it, in lower case.
@@ -39,17 +39,17 @@ pub(crate) enum Host {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Path {
     /// Paths that begin so; `/` for all.
-    Start(String),
+    Prefix(String),
     /// Paths whose beginning the pattern matches.
-    Pattern(String),
+    Regex(String),
 }
 
 impl Path {
     /// Returns the regular expression, if this is one.
     pub(super) fn pattern(&self) -> Option<&str> {
         match self {
-            Self::Pattern(pattern) => Some(pattern),
-            Self::Start(_) => None,
+            Self::Regex(pattern) => Some(pattern),
+            Self::Prefix(_) => None,
         }
     }
 }
@@ -82,14 +82,14 @@ impl Host {
     }
 }
 
-impl Unit {
+impl Matcher {
     /// Whether some request may be taken by both.
     fn overlaps(&self, other: &Self) -> bool {
         let methods = self.methods.is_empty()
             || other.methods.is_empty()
             || self.methods.iter().any(|method| other.methods.contains(method));
         let paths = match (&self.path, &other.path) {
-            (Path::Start(a), Path::Start(b)) => a.starts_with(&**b) || b.starts_with(&**a),
+            (Path::Prefix(a), Path::Prefix(b)) => a.starts_with(&**b) || b.starts_with(&**a),
             _ => true,
         };
         methods && paths && self.shared_hosts(other).next().is_some()
@@ -116,46 +116,46 @@ impl Unit {
 
     /// Whether Weir tries this one first for every request that both take, the later in the file being `other`, or this
     /// one if `is_later`.
-    fn goes_before(&self, other: &Self, is_later: bool) -> bool {
-        let ranks = |unit: &Self, host: Option<&Host>| {
-            let path = match &unit.path {
-                Path::Pattern(_) => (1, 0),
-                Path::Start(start) => (0, start.len()),
+    fn precedes(&self, other: &Self, is_later: bool) -> bool {
+        let ranks = |matcher: &Self, host: Option<&Host>| {
+            let path = match &matcher.path {
+                Path::Regex(_) => (1, 0),
+                Path::Prefix(start) => (0, start.len()),
             };
-            let conditions = (!unit.methods.is_empty(), unit.headers.len(), unit.is_plain_only);
+            let conditions = (!matcher.methods.is_empty(), matcher.headers.len(), matcher.is_http_only);
             (Host::precedence(host), path, conditions)
         };
         let before = |(own, others): (Option<&Host>, Option<&Host>)| {
             let (own, others) = (ranks(self, own), ranks(other, others));
-            own > others || (own == others && !is_later && !self.is_same(other))
+            own > others || (own == others && !is_later && !self.is_duplicate(other))
         };
         self.shared_hosts(other).all(before)
     }
 
     /// Whether both take the same requests, but for their hosts: Weir would refuse the second.
-    fn is_same(&self, other: &Self) -> bool {
+    fn is_duplicate(&self, other: &Self) -> bool {
         let mut methods = [self.methods.clone(), other.methods.clone()];
         methods.iter_mut().for_each(|methods| methods.sort_unstable());
         let [own, others] = methods;
-        (own, &self.path, &self.headers, self.is_plain_only)
-            == (others, &other.path, &other.headers, other.is_plain_only)
+        (own, &self.path, &self.headers, self.is_http_only)
+            == (others, &other.path, &other.headers, other.is_http_only)
     }
 }
 
 /// The priority that each of `units`, which are in the order of the file, needs for Weir to choose as Kong does. Of units
 /// that Kong ranks the same, it tries any first; here it is the first in the file.
-pub(crate) fn priorities(units: &[Unit]) -> Vec<u16> {
-    let mut order: Vec<usize> = (0..units.len()).collect();
-    order.sort_by_key(|at| Reverse(units[*at].rank));
-    let mut priorities = vec![0_u16; units.len()];
-    for (place, at) in order.iter().enumerate().rev() {
-        for later in &order[place + 1..] {
-            if !units[*at].overlaps(&units[*later]) {
+pub(crate) fn priorities(matches: &[Matcher]) -> Vec<u16> {
+    let mut order: Vec<usize> = (0..matches.len()).collect();
+    order.sort_by_key(|index| Reverse(matches[*index].rank));
+    let mut priorities = vec![0_u16; matches.len()];
+    for (position, index) in order.iter().enumerate().rev() {
+        for later in &order[position + 1..] {
+            if !matches[*index].overlaps(&matches[*later]) {
                 continue;
             }
-            let goes_before = units[*at].goes_before(&units[*later], at > later);
-            let least = priorities[*later].saturating_add(u16::from(!goes_before));
-            priorities[*at] = priorities[*at].max(least);
+            let precedes = matches[*index].precedes(&matches[*later], index > later);
+            let minimum = priorities[*later].saturating_add(u16::from(!precedes));
+            priorities[*index] = priorities[*index].max(minimum);
         }
     }
     priorities

@@ -19,7 +19,7 @@ fn status(config: &Config, name: &str) -> Option<u16> {
 }
 
 #[test]
-fn keys_that_a_record_takes_over_from_another_are_its_own() {
+fn keys_merged_from_another_record_apply() {
     let routes = "{<<: *strict, name: admin, paths: [/admin], \
                   plugins: [{name: ip-restriction, config: {<<: *office, message: Office only}}]}";
     let shared =
@@ -39,7 +39,7 @@ fn keys_that_a_record_takes_over_from_another_are_its_own() {
 }
 
 #[test]
-fn what_restricts_addresses_is_read_whole_or_not_at_all() {
+fn ip_restrictions_are_never_read_partially() {
     for (config, expected) in [
         (
             "{}",
@@ -61,7 +61,7 @@ fn what_restricts_addresses_is_read_whole_or_not_at_all() {
 }
 
 #[test]
-fn requests_that_a_plugin_keeps_out_of_a_route_find_no_other() {
+fn requests_of_a_protected_route_do_not_fall_through() {
     for (version, conditions, expected) in [
         ("3.0", "paths: ['~/admin(?!/login|/out)']", "/admin"),
         ("2.1", "paths: ['/admin(?!/login|/out)']", "/admin"),
@@ -94,7 +94,7 @@ fn requests_that_a_plugin_keeps_out_of_a_route_find_no_other() {
 }
 
 #[test]
-fn a_route_that_goes_by_the_name_of_tls_asks_for_keys_whatever_that_is() {
+fn an_sni_route_requires_keys_for_any_server_name() {
     let (config, findings) = converted(&file(
         "{name: site, paths: [/]}, {name: admin, paths: [/admin], snis: [a.test], plugins: [{name: key-auth}]}",
         "",
@@ -104,7 +104,7 @@ fn a_route_that_goes_by_the_name_of_tls_asks_for_keys_whatever_that_is() {
 }
 
 #[test]
-fn routes_that_lead_nowhere_keep_their_requests_but_for_those_of_disabled_services() {
+fn routes_without_an_upstream_still_match_unless_the_service_is_disabled() {
     let (config, findings) = converted(
         "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [{name: site, paths: [/]}]}\n\
          - {name: t, host: drained, routes: [{name: idle, paths: [/idle]}]}\n\
@@ -127,7 +127,7 @@ fn routes_that_lead_nowhere_keep_their_requests_but_for_those_of_disabled_servic
 }
 
 #[test]
-fn guests_that_a_plugin_turns_away_get_401() {
+fn denied_anonymous_clients_get_401() {
     let (config, findings) = converted(&file(
         "{name: r}",
         "plugins: [{name: key-auth, config: {anonymous: nobody}}]\n\
@@ -158,7 +158,7 @@ fn clients_are_sent_to_https_before_they_are_asked_for_keys() {
 }
 
 #[test]
-fn passwords_are_asked_for_as_kong_does_and_taken_over_unless_it_has_hashed_them() {
+fn basic_auth_is_converted_with_its_unhashed_passwords() {
     let hashed = "0beec7b5ea3f0fdbc95d0dd47f3c5bc275da8a33";
     let text = file(
         "{name: both, paths: [/both], plugins: [{name: key-auth}]}, \
@@ -173,10 +173,10 @@ fn passwords_are_asked_for_as_kong_does_and_taken_over_unless_it_has_hashed_them
     );
     let (config, findings) = converted(&text);
     let auth = |route: usize| {
-        let auth = config.written()["routes"][route]["auth"].clone();
+        let auth = config.to_unredacted_json()["routes"][route]["auth"].clone();
         ["from", "hide_credentials", "anonymous"].map(|key| auth[key].clone())
     };
-    let each_kind = [0, 1, 2].map(|route| config.written()["routes"][route]["auth"]["each_kind"].clone());
+    let each_kind = [0, 1, 2].map(|route| config.to_unredacted_json()["routes"][route]["auth"]["each_kind"].clone());
     assert_eq!(each_kind, [json!(true), json!(false), json!(false)]);
     assert_eq!(
         auth(1),

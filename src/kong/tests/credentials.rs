@@ -14,7 +14,7 @@ fn file(plugins: &str, rest: &str) -> String {
 
 fn auth_of(text: &str) -> (Value, Value, Vec<String>) {
     let (config, findings) = converted(text);
-    let json = config.written();
+    let json = config.to_unredacted_json();
     (
         json["routes"][0]["auth"].clone(),
         json["consumers"].clone(),
@@ -61,7 +61,7 @@ fn tokens_are_looked_for_and_checked_as_kong_does() {
 }
 
 #[test]
-fn keys_that_no_token_can_be_checked_with_are_left_out_with_a_word() {
+fn unusable_jwt_keys_are_skipped_and_reported() {
     let fixtures: Value = serde_json::from_str(include_str!("../../auth/jwt/tests/tokens.json")).unwrap();
     let pem = |text: &Value| json!(text.as_str().unwrap()).to_string();
     let secrets = [
@@ -105,7 +105,7 @@ fn keys_that_no_token_can_be_checked_with_are_left_out_with_a_word() {
 }
 
 #[test]
-fn groups_of_acl_say_who_may_and_are_no_groups_of_limits() {
+fn acl_groups_control_access_and_are_not_limit_groups() {
     let rest = "consumers:\n- {id: a, username: app, keyauth_credentials: [{key: k}], acls: [{group: gold}]}\n\
                 - {id: b, username: root, keyauth_credentials: [{key: l}], groups: [{name: gold}]}\n\
                 acls: [{consumer: root, group: admins}]\n\
@@ -152,13 +152,13 @@ fn groups_and_their_limits_are_found_as_kong_exports_them() {
          consumer_groups: [{id: g1, name: gold}]\nconsumer_group_consumers: [{consumer: c1, consumer_group: g1}]\n\
          consumer_group_plugins:\n- {id: q, name: rate-limiting, consumer_group: g1, config: {minute: 5}}",
     );
-    let json = config.written();
+    let json = config.to_unredacted_json();
     assert_eq!(json["consumers"][0]["groups"], json!(["gold"]), "{findings:?}");
     assert_eq!(json["rules"][0]["for"], json!(["group:gold"]));
 }
 
 #[test]
-fn robots_are_kept_out_and_whoever_is_named() {
+fn bots_and_listed_user_agents_are_denied() {
     let (config, findings) = converted(&file(
         "{name: bot-detection, config: {deny: [badbot], allow: ['^goodbot']}}",
         "",
@@ -173,12 +173,12 @@ fn robots_are_kept_out_and_whoever_is_named() {
 #[test]
 fn a_variable_may_hold_a_list() {
     let text = "_format_version: '3.0'\nroutes: [{name: r}]\nplugins: [{name: cors, config: {origins: $SITES, max_age: 5}}]";
-    let source = Source {
+    let source = KongFile {
         name: "kong.yml".to_owned(),
         text: text.to_owned(),
     };
     let sites = |name: &str| (name == "SITES").then(|| "[\"https://a.test\", \"https://b.test\"]".to_owned());
-    let conversion = convert_all(&[source], Policies::Followed, &sites).unwrap();
+    let conversion = convert_all(&[source], PolicyMapping::Followed, &sites).unwrap();
     let expected = "origins: [https://a.test, https://b.test]";
     assert!(conversion.yaml.contains(expected), "{}", conversion.yaml);
 }
@@ -198,7 +198,7 @@ fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
         );
     }
     assert_eq!(found.lines().count(), 3, "{found}");
-    let sources = [Source {
+    let sources = [KongFile {
         name: "kong.yml".to_owned(),
         text,
     }];
@@ -208,7 +208,7 @@ fn a_placeholder_is_no_credential_unless_its_variable_is_set() {
         "ADMIN" => Some("root".to_owned()),
         _ => None,
     };
-    let conversion = convert_all(&sources, Policies::Followed, &set).unwrap();
+    let conversion = convert_all(&sources, PolicyMapping::Followed, &set).unwrap();
     let hash = weir_auth::CredentialHash::of_key(b"k1").to_string();
     assert!(
         conversion.yaml.contains(&hash) && conversion.yaml.contains("root:"),

@@ -15,11 +15,11 @@ mod transformers;
 mod validation;
 
 use proptest::prelude::*;
-use weir_config::{Config, RouteAction, RouteConfig, Surroundings};
+use weir_config::{Config, RouteAction, RouteConfig, HostInfo};
 use weir_rules::SyncMode;
 
 use super::*;
-use rate_limiting::limits_beside;
+use rate_limiting::limits_with;
 
 const TUTORIAL: &str = include_str!("../../../docs/examples/kong.yml");
 const CONVERTED: &str = include_str!("../../../docs/examples/from-kong.yaml");
@@ -28,7 +28,7 @@ const EVERYTHING: &str = include_str!("everything.yml");
 
 fn converted(text: &str) -> (Config, Vec<String>) {
     let conversion =
-        convert("kong.yml", text, Policies::Followed).unwrap_or_else(|errors| panic!("{errors}"));
+        convert("kong.yml", text, PolicyMapping::Followed).unwrap_or_else(|errors| panic!("{errors}"));
     let yaml = format!("node_id: a\n{}", conversion.yaml);
     let config = Config::from_yaml("w.yaml", &yaml).unwrap_or_else(|errors| panic!("{errors}\n{yaml}"));
     let findings = conversion.findings.iter().map(ToString::to_string);
@@ -36,7 +36,7 @@ fn converted(text: &str) -> (Config, Vec<String>) {
 }
 
 fn errors(text: &str) -> String {
-    convert("kong.yml", text, Policies::Followed)
+    convert("kong.yml", text, PolicyMapping::Followed)
         .unwrap_err()
         .to_string()
 }
@@ -48,14 +48,14 @@ fn route<'c>(config: &'c Config, name: &str) -> &'c RouteConfig {
 
 #[test]
 fn the_tutorials_file_becomes_the_one_in_the_documents() {
-    let conversion = convert("kong.yml", TUTORIAL, Policies::Followed).unwrap();
+    let conversion = convert("kong.yml", TUTORIAL, PolicyMapping::Followed).unwrap();
     assert_eq!(conversion.yaml, CONVERTED, "\n{}", conversion.yaml);
     assert!(conversion.findings.is_empty(), "{:?}", conversion.findings);
 }
 
 #[test]
-fn the_flag_takes_the_place_of_every_policy() {
-    let conversion = convert("kong.yml", TUTORIAL, Policies::Replaced).unwrap();
+fn the_flag_overrides_every_policy() {
+    let conversion = convert("kong.yml", TUTORIAL, PolicyMapping::Replaced).unwrap();
     let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{}", conversion.yaml)).unwrap();
     assert!(config.limits.rules.iter().all(|rule| rule.mode.is_none()));
     let (config, _) = converted(TUTORIAL);
@@ -64,7 +64,7 @@ fn the_flag_takes_the_place_of_every_policy() {
 }
 
 #[test]
-fn files_that_are_none_of_kongs_or_contradict_themselves_are_refused_with_place_and_remedy() {
+fn invalid_files_are_rejected_with_location_and_remedy() {
     for (text, expected) in [
         (
             "",
@@ -144,12 +144,12 @@ fn servers_are_chosen_by_the_same_keys() {
 }
 
 #[test]
-fn what_weir_has_is_converted_and_the_rest_is_reported() {
+fn supported_features_are_converted_and_the_rest_is_reported() {
     let (config, findings) = converted(EVERYTHING);
     let format = "kong.yml:96:3: plugins[3]: the `file-log` format is not supported; Weir logs all requests with \
          different fields, see docs/access-log.md";
     assert_eq!(findings, [format]);
-    let json = config.written();
+    let json = config.to_unredacted_json();
     let shop = &json["upstreams"][0];
     assert_eq!(shop["balance"], "hash:header:x-user");
     assert_eq!(
@@ -191,7 +191,7 @@ fn what_weir_has_is_converted_and_the_rest_is_reported() {
 }
 
 #[test]
-fn a_route_that_kong_guards_by_what_weir_lacks_is_closed() {
+fn a_route_protected_by_an_unsupported_plugin_is_closed() {
     let (config, findings) = converted(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  plugins: [{name: ldap-auth}]\n  routes:\n\
          \x20 - {name: guarded, paths: [/a]}\n- name: t\n  url: http://h\n  routes:\n  - {name: free, paths: [/b]}\n\
@@ -216,7 +216,7 @@ fn a_route_that_kong_guards_by_what_weir_lacks_is_closed() {
 #[test]
 fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     let (config, findings) = converted(CONSUMERS);
-    let json = config.written();
+    let json = config.to_unredacted_json();
     let rules = json["rules"].as_array().unwrap();
     let said = |rule: &serde_json::Value| {
         let whom = &rule["for"][0];
@@ -244,15 +244,15 @@ fn consumers_keep_their_keys_and_the_limits_that_kong_takes_for_them() {
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert!(findings[0].ends_with("the consumer is skipped, so its credentials are rejected"));
     // As `printf alice-key | sha256sum` has it.
-    let yaml = convert("kong.yml", CONSUMERS, Policies::Followed).unwrap().yaml;
+    let yaml = convert("kong.yml", CONSUMERS, PolicyMapping::Followed).unwrap().yaml;
     assert!(yaml.contains(&weir_auth::CredentialHash::of_key(b"alice-key").to_string()));
     assert!(!yaml.contains("alice-key"), "{yaml}");
 }
 
 #[test]
-fn who_wants_the_ids_of_consumers_learns_how_to_get_them() {
+fn a_finding_explains_how_to_get_consumer_ids() {
     let (_, findings) =
-        limits_beside("consumers: [{username: ann}, {username: bob}, {id: 3, username: carol}]");
+        limits_with("consumers: [{username: ann}, {username: bob}, {id: 3, username: carol}]");
     let [finding] = findings.as_slice() else {
         panic!("{findings:?}")
     };
@@ -263,7 +263,7 @@ fn who_wants_the_ids_of_consumers_learns_how_to_get_them() {
 }
 
 #[test]
-fn what_deck_fills_in_is_told_of_once() {
+fn an_unset_deck_variable_is_reported_once() {
     let text =
         "_format_version: '3.0'\nservices: [{name: s, url: '${{ env \"DECK_URL\" }}', routes: [{name: r}]}]";
     let found = errors(text);
@@ -271,7 +271,7 @@ fn what_deck_fills_in_is_told_of_once() {
 }
 
 #[test]
-fn what_deck_says_of_all_records_of_a_kind_holds_where_they_say_nothing() {
+fn deck_defaults_apply_to_unset_fields() {
     let (config, findings) = converted(
         "_format_version: '3.0'\n_info:\n  defaults:\n    route: {strip_path: false, preserve_host: true}\n\
          \x20   service: {retries: 0, read_timeout: 5000}\n    target: {weight: 7}\n\
@@ -280,7 +280,7 @@ fn what_deck_says_of_all_records_of_a_kind_holds_where_they_say_nothing() {
          - {name: t, url: 'http://h', retries: 2}\n\
          upstreams: [{name: u, healthchecks: {active: {timeout: 2}}, targets: [{target: 'a:1'}, {target: 'b:1', weight: 1}]}]",
     );
-    let json = config.written();
+    let json = config.to_unredacted_json();
     let [s, t] = [0, 1].map(|at| &json["upstreams"][at]);
     assert_eq!(
         (&s["retries"]["tries"], &t["retries"]["tries"]),
@@ -318,7 +318,7 @@ fn targets_find_their_upstream_by_its_id_as_kong_exports_them() {
 }
 
 #[test]
-fn header_fields_in_which_weir_says_what_it_saw_are_left_to_it() {
+fn headers_that_weir_sets_are_not_transformed() {
     let (config, findings) = converted(
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\nplugins:\n\
          - {name: correlation-id, config: {header_name: X-Request-ID}}\n\
@@ -345,7 +345,7 @@ fn header_fields_in_which_weir_says_what_it_saw_are_left_to_it() {
 }
 
 #[test]
-fn a_routes_transformer_takes_the_place_of_the_one_for_everything() {
+fn a_routes_transformer_overrides_the_global_one() {
     let (config, _) = converted(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  routes:\n  - {name: own, paths: [/own]}\n\
          \x20 - {name: partner, paths: [/partner], plugins: [{name: request-transformer, config: {add: {querystring: ['source:partner']}}}]}\n\
@@ -368,7 +368,7 @@ fn a_regular_expression_for_each_operation_of_an_api_is_not_too_many() {
         "_format_version: '3.0'\nservices: [{{name: s, url: 'http://h', routes: [{}]}}]",
         routes.join(", ")
     );
-    let conversion = convert("kong.yml", &text, Policies::Followed);
+    let conversion = convert("kong.yml", &text, PolicyMapping::Followed);
     assert_eq!(conversion.map(|conversion| conversion.findings), Ok(Vec::new()));
 }
 
@@ -382,8 +382,8 @@ proptest! {
         let mut lines: Vec<String> = EVERYTHING.lines().map(str::to_owned).collect();
         let changed = lines[line].split_once(": ").map(|(key, _)| format!("{key}: {}", serde_json::json!(value)));
         lines[line] = changed.unwrap_or(value);
-        if let Ok(conversion) = convert("kong.yml", &lines.join("\n"), Policies::Followed) {
-            let here = Surroundings { host_name: Some("a".to_owned()), ..Surroundings::default() };
+        if let Ok(conversion) = convert("kong.yml", &lines.join("\n"), PolicyMapping::Followed) {
+            let here = HostInfo { host_name: Some("a".to_owned()), ..HostInfo::default() };
             let run = Config::resolve(conversion.layer, &here).unwrap();
             let yaml = format!("node_id: a\n{}", conversion.yaml);
             let read = Config::from_yaml("w.yaml", &yaml).map_err(|errors| format!("{errors}\n{yaml}"));

@@ -3,13 +3,13 @@
 use super::*;
 
 /// The rules of two services, of which `api` asks who calls, where `consumers` are as given.
-pub(super) fn limits_beside(consumers: &str) -> (Vec<String>, Vec<String>) {
+pub(super) fn limits_with(consumers: &str) -> (Vec<String>, Vec<String>) {
     let (config, findings) = converted(&format!(
         "_format_version: '3.0'\nservices:\n- name: api\n  url: http://h\n  routes: [{{name: a, paths: [/a]}}]\n\
          \x20 plugins: [{{name: key-auth}}, {{name: rate-limiting, config: {{minute: 60}}}}]\n\
          - {{name: open, url: 'http://h', routes: [{{name: b, paths: [/b]}}]}}\n{consumers}"
     ));
-    let json = config.written();
+    let json = config.to_unredacted_json();
     let said = |rule: &serde_json::Value| {
         let texts = [&rule["for"][0], &rule["windows"][0]];
         texts.map(|text| text.as_str().unwrap_or("-")).join(" ")
@@ -30,7 +30,7 @@ fn a_consumers_limit_is_left_out_where_a_nearer_one_takes_all_its_requests() {
         ("consumers: [{id: 1, username", "consumer"),
         ("consumer_groups: [{name", "group"),
     ] {
-        let (rules, findings) = limits_beside(&format!("{section}: {}}}]", near("alice")));
+        let (rules, findings) = limits_with(&format!("{section}: {}}}]", near("alice")));
         assert_eq!(
             rules,
             [format!("{whom}:alice 50/minute"), "- 60/minute".to_owned()]
@@ -45,12 +45,12 @@ fn a_consumers_limit_is_left_out_where_a_nearer_one_takes_all_its_requests() {
 }
 
 #[test]
-fn of_several_groups_of_a_consumer_the_first_by_name_has_the_say() {
+fn a_consumers_first_group_by_name_wins() {
     let group = |name: &str, limit: u8| {
         format!("{{name: {name}, plugins: [{{name: rate-limiting, config: {{minute: {limit}}}}}]}}")
     };
     let groups = [group("silver", 20), group("gold", 90)].join(", ");
-    let (rules, findings) = limits_beside(&format!(
+    let (rules, findings) = limits_with(&format!(
         "consumer_groups: [{groups}]\nconsumers: [{{id: 1, username: ann, groups: [{{name: silver}}, {{name: gold}}]}}]"
     ));
     assert_eq!(
@@ -61,14 +61,14 @@ fn of_several_groups_of_a_consumer_the_first_by_name_has_the_say() {
 }
 
 #[test]
-fn denied_clients_are_told_what_kong_tells_them_and_windows_slide_where_its_do() {
+fn denial_responses_and_sliding_windows_match_kong() {
     let (config, findings) = converted(
         "_format_version: '3.0'\nservices:\n- name: s\n  url: http://h\n  routes: [{name: a, paths: [/a]}]\n\
          \x20 plugins:\n\
          \x20 - {name: rate-limiting, config: {minute: 5, error_code: 503, error_message: later, hide_client_headers: true}}\n\
          \x20 - {name: rate-limiting-advanced, config: {limit: [9], window_size: [30], disable_penalty: true}}",
     );
-    let json = config.written();
+    let json = config.to_unredacted_json();
     let [plain, advanced] = [0, 1].map(|place| &json["rules"][place]);
     assert_eq!(
         (
@@ -130,7 +130,7 @@ fn throttling_becomes_a_queue() {
 }
 
 #[test]
-fn whom_kong_counts_by_which_policy_and_in_which_windows_weir_does_as_well() {
+fn identities_policies_and_windows_match_kong() {
     let said = |version: &str, config: &str| {
         let kind = if config.contains("window_size") {
             "rate-limiting-advanced"
@@ -143,7 +143,7 @@ fn whom_kong_counts_by_which_policy_and_in_which_windows_weir_does_as_well() {
              plugins: [{{name: key-auth}}, {{name: {kind}, config: {{{config}}}}}]"
         ));
         assert_eq!(findings, [""; 0], "{config:?}");
-        let json = config.written();
+        let json = config.to_unredacted_json();
         let said = |rule: &serde_json::Value| {
             let texts = [
                 &rule["by"],
@@ -207,7 +207,7 @@ fn one_path_of_one_consumer_counts_by_address_and_the_report_says_so() {
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r}]}]\nplugins: [{name: key-auth}]\n\
          consumers: [{username: ann, id: a, plugins: [{name: rate-limiting, config: {minute: 5, limit_by: path, path: /x}}]}]",
     );
-    let rules = &config.written()["rules"];
+    let rules = &config.to_unredacted_json()["rules"];
     assert_eq!(
         (&rules[0]["by"], rules[1].is_null()),
         (&"ip".into(), true),
@@ -232,7 +232,7 @@ fn a_limit_is_for_the_routes_that_have_no_nearer_one() {
          \x20 plugins: [{name: rate-limiting, config: {hour: 2}}]\n\
          plugins: [{name: rate-limiting, config: {hour: 3}}]",
     );
-    let rules = config.written();
+    let rules = config.to_unredacted_json();
     let scope = |name: &str| {
         let rules = rules["rules"].as_array().unwrap();
         let rule = rules.iter().find(|rule| rule["name"] == name).unwrap();
@@ -262,7 +262,7 @@ fn limits_that_share_a_namespace_are_one_if_they_are_the_same() {
     };
     let services = [service("a", 3), service("b", 3), service("c", 4)].concat();
     let (config, findings) = converted(&format!("_format_version: '3.0'\nservices:\n{services}"));
-    let rules = &config.written()["rules"];
+    let rules = &config.to_unredacted_json()["rules"];
     assert_eq!(rules[0]["route"], serde_json::json!(["a", "b"]), "{rules:#}");
     assert_eq!(rules[1]["upstream"], "c", "{rules:#}");
     let penalties = findings

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use weir_auth::TokenKey;
-use weir_config::{Circumstances, ConfigErrors, Layer, SecretSources, Template};
+use weir_config::{TemplateContext, ConfigErrors, Layer, SecretSources, Template};
 
 use super::*;
 
@@ -19,24 +19,24 @@ fn environment(pairs: &[(&str, &str)]) -> Environment {
         .collect()
 }
 
-fn sources(kong: &Value) -> [Source; 1] {
-    [Source {
+fn sources(kong: &Value) -> [KongFile; 1] {
+    [KongFile {
         name: "kong.yml".to_owned(),
         text: kong.to_string(),
     }]
 }
 
 fn resolve(layer: Layer) -> Config {
-    let host = Surroundings {
+    let host = HostInfo {
         host_name: Some("a".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     Config::resolve(layer, &host).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
 /// The configuration of `weir run --kong`.
 fn run_kong(kong: &Value, environment: &Environment) -> Config {
-    let conversion = convert_all(&sources(kong), Policies::Followed, &|name| {
+    let conversion = convert_all(&sources(kong), PolicyMapping::Followed, &|name| {
         environment.get(name).cloned()
     });
     resolve(conversion.unwrap_or_else(|errors| panic!("{errors}")).layer)
@@ -217,7 +217,7 @@ fn a_value_that_must_be_written_is_reported_and_that_of_a_vault_is_refused() {
 /// A request in which every value is `sent`.
 struct Request;
 
-impl Circumstances for Request {
+impl TemplateContext for Request {
     fn header(&self, _: &str) -> Option<Cow<'_, [u8]>> {
         Some(Cow::Borrowed(b"sent"))
     }
@@ -242,7 +242,7 @@ fn only_text_that_kong_evaluates_is_evaluated() {
         let mut values = ORDINARY;
         (values[0], values[5]) = (written, "base64:YQ==");
         let config = run_kong(&kong(values, written), &Environment::new());
-        let route = &config.written()["routes"][0];
+        let route = &config.to_unredacted_json()["routes"][0];
         let template = Template::parse(route["request_headers"]["default"]["x-a"].as_str().unwrap());
         assert_eq!(template.unwrap().unwrap().work_out(&Request), sent.as_bytes());
         assert_eq!(route["response_headers"]["default"]["x-c"], written);

@@ -10,11 +10,11 @@ fn with_plugins(plugins: &str) -> (serde_json::Value, Vec<String>) {
          strip_path: false, plugins: [{plugins}]}}]}}]"
     );
     let (config, findings) = converted(&text);
-    (config.written()["routes"][0].clone(), findings)
+    (config.to_unredacted_json()["routes"][0].clone(), findings)
 }
 
 #[test]
-fn values_that_kong_works_out_for_each_request_are_worked_out_by_weir() {
+fn kong_templates_become_weir_templates() {
     let (route, findings) = with_plugins(
         "{name: request-transformer, config: {add: {headers: ['X-Id:$(uri_captures.id)', 'X-Day:$(headers.a)$(os.date())'], \
          querystring: ['key:$(headers.apikey)']}}}",
@@ -34,7 +34,7 @@ fn values_that_kong_works_out_for_each_request_are_worked_out_by_weir() {
 }
 
 #[test]
-fn each_pattern_of_a_route_has_its_own_groups_for_a_path_that_is_worked_out() {
+fn a_path_template_uses_the_captures_of_each_pattern() {
     let (config, _) = converted(
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h', routes: [{name: r, paths: ['~/v1(?<rest>/a.*)', \
          '~/v2(?<rest>/b.*)'], plugins: [{name: request-transformer, config: {replace: {uri: \"$(uri_captures['rest'])\"}}}]}]}]",
@@ -78,7 +78,7 @@ fn advanced_transformers_make_the_changes_that_plain_ones_would() {
 }
 
 #[test]
-fn clients_cannot_write_what_a_function_that_is_left_out_would_have_told_servers() {
+fn clients_cannot_forge_headers_that_a_skipped_function_sets() {
     let function = "local payload = require(\"cjson.safe\").decode(x) kong.service.request.set_header(\"X-Role\", payload.r)";
     let (route, findings) = with_plugins(&format!(
         "{{name: pre-function, config: {{access: ['{function}']}}}}, \

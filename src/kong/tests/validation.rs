@@ -50,7 +50,7 @@ fn an_address_is_read_whole_or_not_at_all() {
 }
 
 #[test]
-fn what_kong_answers_itself_reaches_no_stand_in() {
+fn requests_that_a_plugin_answers_do_not_reach_the_placeholder_service() {
     for plugin in [
         "{name: aws-lambda, config: {function_name: pay}}",
         "{name: ai-proxy, config: {route_type: llm/v1/chat}}",
@@ -85,7 +85,7 @@ fn what_kong_answers_itself_reaches_no_stand_in() {
 }
 
 #[test]
-fn a_path_that_is_worked_out_is_the_one_that_kong_asks_for_or_none() {
+fn a_path_template_is_converted_exactly_or_not_at_all() {
     let rewritten = |paths: &str, uri: &str| {
         let plugin = format!("{{name: request-transformer, config: {{replace: {{uri: \"{uri}\"}}}}}}");
         let (config, _) = converted(&file(
@@ -117,7 +117,7 @@ fn a_path_that_is_worked_out_is_the_one_that_kong_asks_for_or_none() {
 }
 
 #[test]
-fn expressions_that_say_the_same_as_lists_go_before_these() {
+fn expression_routes_precede_equivalent_list_routes() {
     let (config, findings) = converted(&file(
         "url: 'http://h', routes: [{name: all, paths: [/rest/]}, \
          {name: root, expression: 'http.path == \"/rest/\" && http.method == \"GET\"', plugins: [{name: key-auth}]}]",
@@ -152,7 +152,7 @@ fn servers_are_healthy_unless_kong_counts_their_status_against_them() {
             "host: u, routes: [{name: r}]",
             &format!("upstreams: [{{name: u, targets: [{{target: 'a:1'}}], healthchecks: {{{checks}}}}}]"),
         ));
-        let json = config.written()["upstreams"][0].clone();
+        let json = config.to_unredacted_json()["upstreams"][0].clone();
         (
             json["health"]["statuses"].clone(),
             json["ejection"]["statuses"].clone(),
@@ -186,17 +186,17 @@ fn an_export_may_have_thousands_of_routes_and_names_that_end_in_spaces() {
         "url: 'http://h', routes: [{name: r}], plugins: [{name: key-auth}, {name: acl, config: {allow: [' gold']}}]",
         "consumers: [{username: ann, id: a, acls: [{group: gold}]}]",
     ));
-    let allowed = &config.written()["routes"][0]["auth"]["allow"];
+    let allowed = &config.to_unredacted_json()["routes"][0]["auth"]["allow"];
     assert_eq!(*allowed, serde_json::json!(["group:_gold"]));
 }
 
 #[test]
-fn files_say_together_what_one_could_and_agree_on_the_rest() {
-    let source = |name: &str, text: &str| Source {
+fn several_files_are_merged_and_must_not_conflict() {
+    let source = |name: &str, text: &str| KongFile {
         name: name.to_owned(),
         text: text.to_owned(),
     };
-    let of = |sources: &[Source]| convert_all(sources, Policies::Followed, &|_| None);
+    let of = |sources: &[KongFile]| convert_all(sources, PolicyMapping::Followed, &|_| None);
     let services = source(
         "a.yml",
         "_format_version: '3.0'\nservices: [{name: s, url: 'http://h'}]",
@@ -253,7 +253,7 @@ fn a_file_without_a_route_answers_404_before_anybody_is_asked_for_a_key() {
 }
 
 #[test]
-fn a_path_with_a_name_in_braces_is_none_and_the_remedy_is_one() {
+fn a_path_with_braces_is_rejected_with_a_valid_suggestion() {
     let text = file(
         "url: 'http://h', routes: [{name: r, paths: ['/users/{id}/baskets']}]",
         "",
@@ -266,11 +266,11 @@ fn a_path_with_a_name_in_braces_is_none_and_the_remedy_is_one() {
 fn https_only_routes_of_kong_share_one_warning() {
     let kong = "_format_version: '3.0'\nservices:\n- {name: s, url: 'http://h', routes: [\
         {name: a, paths: [/a], protocols: [https]}, {name: b, paths: [/b], protocols: [https]}]}";
-    let converted = crate::convert("kong.yml", kong, crate::Policies::Followed).unwrap();
+    let converted = crate::convert("kong.yml", kong, crate::PolicyMapping::Followed).unwrap();
     let layer = Layer::from_yaml("w.yaml", &converted.yaml).unwrap();
-    let surroundings = Surroundings {
+    let surroundings = HostInfo {
         host_name: Some("a".to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let config = Config::resolve(layer.clone(), &surroundings).unwrap();
     let found: Vec<_> = config.warnings(&layer).iter().map(ToString::to_string).collect();

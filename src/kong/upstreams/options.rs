@@ -3,10 +3,10 @@
 use weir_config::document::Item;
 use weir_config::shown;
 
-use crate::input::{Notes, Record};
+use crate::input::{Diagnostics, Record};
 
 /// What Kong waits for unless told otherwise, in milliseconds.
-const TIMEOUT: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 /// Weir's bounds.
 const CONNECT_TIMEOUT_MAX: u64 = 300_000;
@@ -15,33 +15,33 @@ const READ_TIMEOUT_MAX: u64 = 3_600_000;
 
 const TRIES_MAX: u64 = 10;
 
-pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Notes) {
-    let read = |key: &'static str, most: u64| {
+pub(super) fn put_timeouts(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
+    let read = |key: &'static str, max: u64| {
         let millis = record
-            .value::<u64>(key, "number of milliseconds")
-            .unwrap_or(TIMEOUT);
-        if millis > most {
+            .parse::<u64>(key, "number of milliseconds")
+            .unwrap_or(TIMEOUT_MS);
+        if millis > max {
             let problem = format!("the timeout of {millis} ms exceeds the maximum");
-            record.differs(key, problem, format!("{most} ms is used"));
+            record.warn(key, problem, format!("{max} ms is used"));
         }
-        millis.clamp(1, most)
+        millis.clamp(1, max)
     };
     let connect = read("connect_timeout", CONNECT_TIMEOUT_MAX);
     let response = read("read_timeout", READ_TIMEOUT_MAX);
-    item.set("connect_timeout", duration(connect));
-    if response != TIMEOUT {
-        item.set("response_timeout", duration(response));
-        item.set("idle_timeout", duration(response));
+    item.set("connect_timeout", format_millis(connect));
+    if response != TIMEOUT_MS {
+        item.set("response_timeout", format_millis(response));
+        item.set("idle_timeout", format_millis(response));
     }
     let instead = "set `total_timeout` to limit slow writes to the upstream";
     if let Some(text) = record.text("write_timeout").filter(|text| *text != "60000") {
         let problem = format!("a write timeout (`{}`) is not supported", shown(text));
-        notes.differs_beside(&record.at_of("write_timeout"), problem, instead);
+        notes.warn_harmless(&record.location_of("write_timeout"), problem, instead);
     }
 }
 
 /// Milliseconds in the largest unit that fits.
-pub(crate) fn duration(millis: u64) -> String {
+pub(crate) fn format_millis(millis: u64) -> String {
     match millis {
         _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
         _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),
@@ -52,36 +52,36 @@ pub(crate) fn duration(millis: u64) -> String {
 /// Kong counts the tries after the first.
 pub(super) fn put_retries(record: &Record<'_>, item: &mut Item) {
     let tries = record
-        .value::<u64>("retries", "integer")
+        .parse::<u64>("retries", "integer")
         .unwrap_or(5)
         .saturating_add(1);
     if tries > TRIES_MAX {
         let problem = format!("{tries} attempts exceed the maximum");
-        record.differs("retries", problem, format!("{TRIES_MAX} attempts are used"));
+        record.warn("retries", problem, format!("{TRIES_MAX} attempts are used"));
     }
-    let mut retries = Item::section(&record.at.origin);
+    let mut retries = Item::section(&record.location.origin);
     retries.set("tries", tries.min(TRIES_MAX));
     item.put("retries", retries);
 }
 
 /// Kong checks no certificate unless it is told to; Weir does unless it is told not to.
-pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Notes) {
-    if record.is_given("client_certificate") {
+pub(super) fn put_tls(record: &Record<'_>, item: &mut Item, notes: &Diagnostics) {
+    if record.is_set("client_certificate") {
         let instead = "no client certificate is sent, configure mTLS in `upstreams[].tls`";
-        record.differs("client_certificate", "certificates are not converted", instead);
+        record.warn("client_certificate", "certificates are not converted", instead);
     }
-    match record.switch("tls_verify") {
+    match record.optional_flag("tls_verify") {
         Some(true) => {}
         Some(false) => {
-            let mut tls = Item::section(&record.at.origin);
+            let mut tls = Item::section(&record.location.origin);
             tls.set("insecure_accept_any_certificate", true);
             item.put("tls", tls);
         }
         None => {
             let instead = "Weir verifies it against the system CAs: set `tls_verify: false` to disable \
                  verification, or set `upstreams[].tls.ca_file`";
-            notes.differs(
-                &record.at,
+            notes.warn(
+                &record.location,
                 "Kong does not verify this service's certificate",
                 instead,
             );
@@ -96,7 +96,7 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
         "least-connections" => return item.set("balance", "least_request"),
         "latency" => {
             let problem = "latency-based load balancing is not supported";
-            record.differs("algorithm", problem, "`least_request` is used");
+            record.warn("algorithm", problem, "`least_request` is used");
             return item.set("balance", "least_request");
         }
         _ => {}
@@ -129,7 +129,7 @@ pub(super) fn put_balance(record: &Record<'_>, item: &mut Item) {
         // Who has no such value has an address, and keeps to a server by that.
         let name = name.unwrap_or_else(|| {
             let problem = format!("hashing by `{}` is not supported", shown(by));
-            record.differs(key, problem, "the client IP address is used");
+            record.warn(key, problem, "the client IP address is used");
             "ip".to_owned()
         });
         keys.push(name);

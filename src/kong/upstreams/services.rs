@@ -5,9 +5,9 @@ use weir_config::shown;
 
 use super::health_checks::put_health;
 use super::options::{put_balance, put_retries, put_timeouts, put_tls};
-use crate::input::{Notes, Record};
+use crate::input::{Diagnostics, Record};
 use crate::model::{Entity, Model};
-use crate::names::Names;
+use crate::names::UniqueNames;
 
 /// The port of a target that gives none.
 const TARGET_PORT: u16 = 8000;
@@ -15,9 +15,9 @@ const TARGET_PORT: u16 = 8000;
 const WEIGHT_MAX: u64 = 100;
 
 /// What becomes of the requests for a service.
-pub(crate) enum Service {
+pub(crate) enum ServiceTarget {
     /// This upstream answers them.
-    Forwards(Upstream),
+    Available(Upstream),
     /// Nobody can answer them.
     Unavailable,
     /// There are none: the service is disabled, and Kong passes its routes over.
@@ -31,38 +31,38 @@ pub(crate) struct Upstream {
     /// The Host that servers are to see instead of their own name.
     pub(crate) host: Option<String>,
     /// Paths get something put before them.
-    pub(crate) has_path: bool,
+    pub(crate) has_path_prefix: bool,
 }
 
-impl Service {
+impl ServiceTarget {
     /// Its upstream, if it has one.
     pub(crate) fn upstream(&self) -> Option<&Upstream> {
         match self {
-            Self::Forwards(upstream) => Some(upstream),
+            Self::Available(upstream) => Some(upstream),
             Self::Unavailable | Self::Disabled => None,
         }
     }
 }
 
 /// What becomes of each service of `model`.
-pub(crate) fn services(model: &Model<'_>, notes: &Notes) -> Vec<Service> {
-    let names = &mut Names::default();
+pub(crate) fn services(model: &Model<'_>, notes: &Diagnostics) -> Vec<ServiceTarget> {
+    let names = &mut UniqueNames::default();
     let read = |service: &Entity<'_>| {
         let record = &service.record;
         if !record.flag("enabled", true) {
             let problem = "the service is disabled";
             let instead = "its routes are skipped, as in Kong";
-            record.differs("enabled", problem, instead);
-            return Service::Disabled;
+            record.warn("enabled", problem, instead);
+            return ServiceTarget::Disabled;
         }
         let upstream = upstream(model, service, names, notes);
-        upstream.map_or(Service::Unavailable, Service::Forwards)
+        upstream.map_or(ServiceTarget::Unavailable, ServiceTarget::Available)
     };
     model.services.iter().map(read).collect()
 }
 
 /// Where a service leads.
-struct Address<'a> {
+struct ServiceUrl<'a> {
     scheme: &'static str,
     host: &'a str,
     port: Option<u16>,
@@ -70,7 +70,7 @@ struct Address<'a> {
 }
 
 /// `None` where nobody can answer.
-fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut Names, notes: &Notes) -> Option<Upstream> {
+fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut UniqueNames, notes: &Diagnostics) -> Option<Upstream> {
     let record = &service.record;
     let protocol = protocol(record, notes)?;
     let address = address(record, protocol, notes)?;
@@ -86,9 +86,9 @@ fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut Names, notes: &
         }
     };
     let name = names.unique(service.name);
-    let mut item = Item::section(&record.at.origin);
+    let mut item = Item::section(&record.location.origin);
     item.set("name", &name);
-    let origin = &record.at.origin;
+    let origin = &record.location.origin;
     let first = targets.first().map(|(_, weight)| *weight);
     let weighted = targets.iter().any(|(_, weight)| Some(*weight) != first);
     let targets = targets.into_iter().map(|(url, weight)| {
@@ -119,37 +119,37 @@ fn upstream(model: &Model<'_>, service: &Entity<'_>, names: &mut Names, notes: &
         name,
         item,
         host,
-        has_path: !address.path.trim_end_matches('/').is_empty(),
+        has_path_prefix: !address.path.trim_end_matches('/').is_empty(),
     })
 }
 
-fn protocol<'a>(record: &Record<'a>, notes: &Notes) -> Option<&'a str> {
-    let of_url = record.text("url").and_then(|url| url.split_once("://"));
+fn protocol<'a>(record: &Record<'a>, notes: &Diagnostics) -> Option<&'a str> {
+    let url_parts = record.text("url").and_then(|url| url.split_once("://"));
     let protocol = record
         .text("protocol")
-        .or(of_url.map(|(protocol, _)| protocol))
+        .or(url_parts.map(|(protocol, _)| protocol))
         .unwrap_or("http");
     if matches!(protocol, "http" | "https" | "grpc" | "grpcs" | "ws" | "wss") {
         return Some(protocol);
     }
     let problem = format!("unsupported protocol `{}`", shown(protocol));
-    notes.differs(&record.at, problem, "HTTP requests to the service get 503");
+    notes.warn(&record.location, problem, "HTTP requests to the service get 503");
     None
 }
 
 /// Either `url`, or its parts.
-fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Notes) -> Option<Address<'a>> {
+fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Diagnostics) -> Option<ServiceUrl<'a>> {
     let scheme = match protocol {
         "https" | "grpcs" | "wss" => "https",
         _ => "http",
     };
     let address = match record.text("url") {
-        Some(url) => of_url(record, scheme, url, notes),
+        Some(url) => parse_url(record, scheme, url, notes),
         None => {
             let port = record
-                .value("port", "port")
+                .parse("port", "port")
                 .filter(|port| *port != if scheme == "https" { 443 } else { 80 });
-            Address {
+            ServiceUrl {
                 scheme,
                 host: record.text("host").unwrap_or_default(),
                 port,
@@ -159,25 +159,25 @@ fn address<'a>(record: &Record<'a>, protocol: &str, notes: &Notes) -> Option<Add
     };
     if address.host.is_empty() {
         // What is there and cannot be read has been told of.
-        let is_unreadable = |key| record.is_given(key) && record.text(key).is_none();
+        let is_unreadable = |key| record.is_set(key) && record.text(key).is_none();
         if !is_unreadable("url") && !is_unreadable("host") {
-            notes.wrong(&record.at, "the service has no host", "set `url` or `host`");
+            notes.error(&record.location, "the service has no host", "set `url` or `host`");
         }
         return None;
     }
     if address.host.starts_with('_') || address.host.ends_with(".consul") {
         let instead = "Weir uses A and AAAA records with the service's port, unless `dns.srv` is enabled";
-        notes.differs(&record.at, "SRV records are not resolved by default", instead);
+        notes.warn(&record.location, "SRV records are not resolved by default", instead);
     }
     Some(address)
 }
 
-fn of_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &Notes) -> Address<'a> {
-    let at = record.at_of("url");
+fn parse_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &Diagnostics) -> ServiceUrl<'a> {
+    let at = record.location_of("url");
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (rest, query) = rest.split_at(rest.find(['?', '#']).unwrap_or(rest.len()));
     if !query.is_empty() {
-        notes.differs(
+        notes.warn(
             &at,
             "the service URL contains a query",
             "it is ignored, as in Kong",
@@ -186,7 +186,7 @@ fn of_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &N
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let authority = authority.rsplit_once('@').map_or(authority, |(_, host)| {
         let instead = "they are ignored, as in Kong: send them with `request_headers`";
-        notes.differs(&at, "the service URL contains credentials", instead);
+        notes.warn(&at, "the service URL contains credentials", instead);
         host
     });
     let (host, port) = match authority.rsplit_once(':') {
@@ -197,11 +197,11 @@ fn of_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &N
         let port = text.parse::<u16>().ok().filter(|port| *port > 0);
         if port.is_none() {
             let problem = format!("invalid port `{}`", shown(text));
-            notes.wrong(&at, problem, "use a number from 1 to 65535");
+            notes.error(&at, problem, "use a number from 1 to 65535");
         }
         port
     });
-    Address {
+    ServiceUrl {
         scheme,
         host,
         port,
@@ -210,7 +210,7 @@ fn of_url<'a>(record: &Record<'a>, scheme: &'static str, url: &'a str, notes: &N
 }
 
 /// `authority` with the scheme and path of the service.
-fn url(address: &Address<'_>, authority: &str) -> String {
+fn url(address: &ServiceUrl<'_>, authority: &str) -> String {
     let path = address.path.trim_end_matches('/');
     let slash = if path.is_empty() || path == address.path {
         ""
@@ -224,8 +224,8 @@ fn url(address: &Address<'_>, authority: &str) -> String {
 fn targets(
     model: &Model<'_>,
     upstream: usize,
-    address: &Address<'_>,
-    notes: &Notes,
+    address: &ServiceUrl<'_>,
+    notes: &Diagnostics,
 ) -> Option<Vec<(String, u64)>> {
     let mut targets = Vec::new();
     for target in model
@@ -234,9 +234,9 @@ fn targets(
         .filter(|target| target.upstream == Some(upstream))
     {
         let record = &target.record;
-        let weight = record.value::<u64>("weight", "integer").unwrap_or(WEIGHT_MAX);
+        let weight = record.parse::<u64>("weight", "integer").unwrap_or(WEIGHT_MAX);
         let Some(target) = record.text("target").or(record.text("name")) else {
-            notes.wrong(&record.at, "the target has no address", "set `target: HOST:PORT`");
+            notes.error(&record.location, "the target has no address", "set `target: HOST:PORT`");
             continue;
         };
         let has_port = target
@@ -252,16 +252,16 @@ fn targets(
         }
     }
     if targets.is_empty() {
-        let at = &model.upstreams[upstream].record.at;
+        let at = &model.upstreams[upstream].record.location;
         let problem = "the upstream has no target with a weight above 0";
-        notes.differs(at, problem, "its requests get 503, as in Kong");
+        notes.warn(at, problem, "its requests get 503, as in Kong");
         return None;
     }
-    Some(scaled(targets))
+    Some(scale_weights(targets))
 }
 
 /// Weights in the same proportions, to one in a hundred.
-fn scaled(mut targets: Vec<(String, u64)>) -> Vec<(String, u64)> {
+fn scale_weights(mut targets: Vec<(String, u64)>) -> Vec<(String, u64)> {
     let largest = targets.iter().map(|(_, weight)| *weight).max().unwrap_or(0);
     if largest > WEIGHT_MAX {
         for (_, weight) in &mut targets {

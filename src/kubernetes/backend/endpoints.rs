@@ -8,86 +8,86 @@ use super::ingress_ports;
 use super::upstream::{parse_target, target};
 use crate::resources::spec::core::{Endpoint, EndpointSlice, Service, ServicePort};
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec};
-use crate::resources::{Kind, Name, Objects, Part};
+use crate::resources::{Kind, Name, Objects, Lenient};
 
 /// Returns the sorted addresses behind each Service target of the routes, and behind the `active` targets, which a configuration that
 /// is still being served may use. These are the ready pods or, if there are none, the terminating pods that still serve.
 #[must_use]
 pub fn endpoints_with(objects: &Objects, active: &BTreeSet<String>) -> BTreeMap<String, Vec<SocketAddr>> {
-    let mut wanted = wanted(objects);
+    let mut referenced = referenced_ports(objects);
     for (service, port) in active.iter().filter_map(|text| parse_target(text)) {
-        wanted.entry(service).or_default().insert(port);
+        referenced.entry(service).or_default().insert(port);
     }
     let mut slices = BTreeMap::<Name, Vec<EndpointSlice>>::new();
-    for (name, object) in objects.of(Kind::EndpointSlice) {
+    for (name, object) in objects.iter(Kind::EndpointSlice) {
         // Most slices are of Services that no route refers to.
         let mut labels = object.metadata().unwrap_or_default().labels;
         let service = labels.remove("kubernetes.io/service-name");
         let Some(service) = service.map(|service| Name::new(&*name.namespace, service)) else {
             continue;
         };
-        if wanted.contains_key(&service) {
-            slices.entry(service).or_default().extend(object.read().ok());
+        if referenced.contains_key(&service) {
+            slices.entry(service).or_default().extend(object.parse().ok());
         }
     }
     let mut endpoints = BTreeMap::new();
-    for (name, ports) in wanted {
-        let Some(service) = objects.read::<Service>(Kind::Service, &name) else {
+    for (name, ports) in referenced {
+        let Some(service) = objects.parse::<Service>(Kind::Service, &name) else {
             continue;
         };
         let slices = slices.get(&name).map_or(&[][..], Vec::as_slice);
         let declared = service.spec.ports.iter();
         for port in declared.filter(|one| one.is_tcp() && ports.contains(&one.port)) {
-            endpoints.insert(target(&name, port.port), behind(&service, port, slices));
+            endpoints.insert(target(&name, port.port), pod_addresses(&service, port, slices));
         }
     }
     endpoints
 }
 
 /// The ports of Services that routes refer to.
-fn wanted(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
-    let mut wanted = BTreeMap::<_, BTreeSet<_>>::new();
+fn referenced_ports(objects: &Objects) -> BTreeMap<Name, BTreeSet<u16>> {
+    let mut referenced = BTreeMap::<_, BTreeSet<_>>::new();
     let mut want = |namespace: &str, backends: &[BackendRef], filters: &[Filter]| {
         let mirrors = filters.iter().filter_map(|filter| filter.request_mirror.as_ref());
         let mirrors = mirrors.map(|mirror| &mirror.backend_ref);
         for reference in backends.iter().chain(mirrors) {
-            let ports = wanted.entry(reference.backend.target(namespace));
+            let ports = referenced.entry(reference.backend.target(namespace));
             ports.or_default().extend(reference.port);
         }
     };
     // What cannot be read is told of where the configuration is made.
     let notes = &mut Vec::new();
-    for route in objects.each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
-        for rule in route.spec.rules.iter().flatten().filter_map(Part::known) {
+    for route in objects.parse_each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
+        for rule in route.spec.rules.iter().flatten().filter_map(Lenient::valid) {
             want(&route.name.namespace, &rule.backend_refs, &rule.filters);
         }
     }
-    for route in objects.each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
-        for rule in route.spec.rules.iter().flatten().filter_map(Part::known) {
+    for route in objects.parse_each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
+        for rule in route.spec.rules.iter().flatten().filter_map(Lenient::valid) {
             want(&route.name.namespace, &rule.backend_refs, &rule.filters);
         }
     }
     for (service, port) in ingress_ports::backends(objects, notes) {
-        wanted.entry(service).or_default().insert(port);
+        referenced.entry(service).or_default().insert(port);
     }
-    wanted
+    referenced
 }
 
 /// The addresses behind one port. Pods that have addresses of both families are reached by that which the Service names first.
-fn behind(service: &Service, port: &ServicePort, slices: &[EndpointSlice]) -> Vec<SocketAddr> {
+fn pod_addresses(service: &Service, port: &ServicePort, slices: &[EndpointSlice]) -> Vec<SocketAddr> {
     let first = service.spec.ip_families.first().map_or("IPv4", String::as_str);
-    let of = |(while_ending, is_first): (bool, bool)| {
-        let is_wanted = |endpoint: &Endpoint| is_ready(endpoint) || while_ending && serves(endpoint);
+    let collect = |(allows_terminating, is_first): (bool, bool)| {
+        let is_wanted = |endpoint: &Endpoint| is_ready(endpoint) || allows_terminating && is_serving(endpoint);
         let slices = slices
             .iter()
             .filter(|slice| (slice.address_type == first) == is_first);
         let addresses: BTreeSet<SocketAddr> = slices
-            .flat_map(|slice| addresses(slice, port, &is_wanted))
+            .flat_map(|slice| slice_addresses(slice, port, &is_wanted))
             .collect();
         addresses.into_iter().collect::<Vec<_>>()
     };
     let tries = [(false, true), (false, false), (true, true), (true, false)];
-    let mut found = tries.into_iter().map(of);
+    let mut found = tries.into_iter().map(collect);
     found.find(|found| !found.is_empty()).unwrap_or_default()
 }
 
@@ -95,12 +95,12 @@ fn is_ready(endpoint: &Endpoint) -> bool {
     endpoint.conditions.ready.unwrap_or(true)
 }
 
-fn serves(endpoint: &Endpoint) -> bool {
+fn is_serving(endpoint: &Endpoint) -> bool {
     endpoint.conditions.serving.unwrap_or_else(|| is_ready(endpoint))
 }
 
 /// A slice calls a port as the Service does, and has the number that it has in its pods, also where the Service names it.
-fn addresses(
+fn slice_addresses(
     slice: &EndpointSlice,
     port: &ServicePort,
     is_wanted: &dyn Fn(&Endpoint) -> bool,

@@ -9,7 +9,7 @@ use crate::resources::{Kind, Name, Objects};
 /// The ports of Services that the Ingresses among `objects` refer to.
 pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name, u16)> {
     let mut backends = Vec::new();
-    for ingress in objects.all::<IngressSpec>(Kind::Ingress, notes) {
+    for ingress in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
         let namespace = &ingress.name.namespace;
         let paths = ingress.spec.rules.iter().flat_map(|rule| &rule.http.paths);
         let all = paths
@@ -17,8 +17,8 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
             .chain(&ingress.spec.default_backend);
         for service in all.filter_map(|backend| backend.service.as_ref()) {
             let ports = [
-                port_of(service, namespace, objects),
-                nginx_port_of(service, namespace, objects),
+                service_port(service, namespace, objects),
+                nginx_port(service, namespace, objects),
             ];
             let name = Name::new(namespace, &service.name);
             backends.extend(ports.into_iter().flatten().map(|port| (name.clone(), port)));
@@ -28,27 +28,27 @@ pub(crate) fn backends(objects: &Objects, notes: &mut Vec<String>) -> Vec<(Name,
 }
 
 /// The port that is meant, by its number or the name that the Service has for it.
-pub(crate) fn port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
+pub(crate) fn service_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
     service.port.number.or_else(|| {
         let name = Name::new(namespace, &*service.name);
-        if objects.assumes(Kind::Service, &name) && !service.port.name.is_empty() {
+        if objects.is_assumed(Kind::Service, &name) && !service.port.name.is_empty() {
             return Some(80);
         }
-        let ports = objects.read::<Service>(Kind::Service, &name)?.spec.ports;
+        let ports = objects.parse::<Service>(Kind::Service, &name)?.spec.ports;
         Some(ports.iter().find(|port| port.name == service.port.name)?.port)
     })
 }
 
 /// The same for ingress-nginx, which takes the first port with that number, name or `targetPort` (`serviceEndpoints` in its
 /// controller.go), and connects to the `targetPort` of an ExternalName Service.
-pub(crate) fn nginx_port_of(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
-    let Some(Service { spec, .. }) = objects.read(Kind::Service, &Name::new(namespace, &*service.name))
+pub(crate) fn nginx_port(service: &IngressService, namespace: &str, objects: &Objects) -> Option<u16> {
+    let Some(Service { spec, .. }) = objects.parse(Kind::Service, &Name::new(namespace, &*service.name))
     else {
-        return port_of(service, namespace, objects);
+        return service_port(service, namespace, objects);
     };
 
     let is_named = |port: &&ServicePort| match service.port.number {
-        Some(number) => port.port == number || port.target_number() == Some(number),
+        Some(number) => port.port == number || port.target_port_number() == Some(number),
         None => {
             port.name == service.port.name
                 || matches!(&port.target_port, Value::String(name) if *name == service.port.name)
@@ -56,7 +56,7 @@ pub(crate) fn nginx_port_of(service: &IngressService, namespace: &str, objects: 
     };
     let found = spec.ports.iter().filter(|port| port.is_tcp()).find(is_named);
     let found = found.map(|port| {
-        port.target_number()
+        port.target_port_number()
             .filter(|_| spec.r#type == "ExternalName")
             .unwrap_or(port.port)
     });

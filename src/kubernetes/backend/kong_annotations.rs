@@ -11,7 +11,7 @@ use weir_config::document::Item;
 use super::timeouts::{DEFAULT_TIMEOUT, TIMEOUT_MAX};
 use super::tls_policy::BackendTls;
 use crate::document::section_of;
-use crate::resources::{Keychain, Kind, Name, Problem, Reference, listed, unsupported, with_prefix};
+use crate::resources::{Keychain, Kind, Name, Problem, Reference, split_list, unsupported, with_prefix};
 
 pub(crate) const PREFIX: &str = "konghq.com/";
 
@@ -42,12 +42,12 @@ impl ServiceSettings {
         annotations: &BTreeMap<String, String>,
         keychain: Keychain<'_>,
     ) -> Result<Option<Box<Self>>, Problem> {
-        let own = with_prefix(annotations, PREFIX);
+        let kong = with_prefix(annotations, PREFIX);
         let mut settings = Self::default();
-        for (key, value) in &own {
-            settings.take(key, value);
+        for (key, value) in &kong {
+            settings.apply(key, value);
         }
-        let protocol = own
+        let protocol = kong
             .get("protocol")
             .map_or("http".to_owned(), |text| text.to_ascii_lowercase());
         settings.is_http2 = protocol.starts_with("grpc");
@@ -63,7 +63,7 @@ impl ServiceSettings {
         Ok((settings != Self::default()).then(|| Box::new(settings)))
     }
 
-    fn take(&mut self, key: &str, value: &str) {
+    fn apply(&mut self, key: &str, value: &str) {
         match key {
             "path" if value.starts_with('/') => value.trim_end_matches('/').clone_into(&mut self.path),
             "host-header" => self.host = Some(value.to_owned()),
@@ -108,7 +108,7 @@ impl ServiceSettings {
     }
 
     /// Adds the timeouts and retries to an element of `upstreams`.
-    pub(crate) fn put_into(&self, upstream: &mut Item) {
+    pub(crate) fn apply_to(&self, upstream: &mut Item) {
         let read = self.read_timeout_ms;
         for (key, millis) in [
             ("connect_timeout", self.connect_timeout_ms),
@@ -138,7 +138,7 @@ pub(crate) fn references(
         ("konghq.com/ca-certificates-configmaps", Kind::ConfigMap),
     ];
     keys.into_iter().flat_map(|(key, kind)| {
-        let names = annotations.get(key).into_iter().flat_map(|text| listed(text));
+        let names = annotations.get(key).into_iter().flat_map(|text| split_list(text));
         names.map(move |name| (key, kind, name))
     })
 }
@@ -156,8 +156,8 @@ fn tls(
             .get(&format!("{PREFIX}{key}"))
             .map(|value| value.trim())
     };
-    let mut tls = BackendTls::with_anybody(service);
-    tls.believes_anybody = get("tls-verify").is_none_or(|value| value.eq_ignore_ascii_case("false"));
+    let mut tls = BackendTls::insecure(service);
+    tls.is_insecure = get("tls-verify").is_none_or(|value| value.eq_ignore_ascii_case("false"));
     if let Some(host) = get("host-header").and_then(|host| host.split(':').next()) {
         host.clone_into(&mut tls.server_name);
     }
@@ -167,13 +167,13 @@ fn tls(
         let invalid =
             |problem: Problem| unsupported(format!("`{key}` of Service `{service}`: {}", problem.message));
         if key == CLIENT_CERT {
-            tls.client = Some(keychain.named_certificate(&target).map_err(invalid)?);
-        } else if !tls.believes_anybody {
+            tls.client_cert = Some(keychain.named_certificate(&target).map_err(invalid)?);
+        } else if !tls.is_insecure {
             let pem = match kind {
-                Kind::Secret => keychain.kong_authorities(&target),
-                _ => keychain.authorities(&reference, &service.namespace, ["InvalidCACertificateRef"; 2]),
+                Kind::Secret => keychain.kong_ca_certificates(&target),
+                _ => keychain.ca_certificates(&reference, &service.namespace, ["InvalidCACertificateRef"; 2]),
             };
-            let bundle = tls.authorities.get_or_insert_default();
+            let bundle = tls.ca_bundle.get_or_insert_default();
             bundle.push_str(pem.map_err(invalid)?.trim_end());
             bundle.push('\n');
         }

@@ -17,8 +17,8 @@ mod tls_policy;
 mod upstream;
 
 pub use endpoints::endpoints_with;
-pub(crate) use ingress_ports::{nginx_port_of, port_of};
-pub(crate) use resolver::Backends;
-pub(crate) use timeouts::{DEFAULT_TIMEOUT, timeout};
-pub(crate) use tls_policy::{BackendTls, Policies, Policy, is_service};
-pub(crate) use upstream::{Tuning, Upstream, parse_target, service_of};
+pub(crate) use ingress_ports::{nginx_port, service_port};
+pub(crate) use resolver::Resolver;
+pub(crate) use timeouts::{DEFAULT_TIMEOUT, timeout_item};
+pub(crate) use tls_policy::{BackendTls, TlsPolicies, TlsPolicy, is_service};
+pub(crate) use upstream::{UpstreamOptions, Upstream, parse_target, service_key};

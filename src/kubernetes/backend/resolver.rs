@@ -3,17 +3,17 @@
 use std::net::Ipv4Addr;
 
 use super::kong_annotations::ServiceSettings;
-use super::tls_policy::{BackendTls, Policies};
-use super::upstream::{Tuning, Upstream};
+use super::tls_policy::{BackendTls, TlsPolicies};
+use super::upstream::{UpstreamOptions, Upstream};
 use crate::resources::spec::core::{Service, ServicePort};
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Hostname, Keychain, Kind, Name, Problem};
 
 /// Resolves the backend references of routes.
 #[derive(Clone, Copy)]
-pub(crate) struct Backends<'o> {
+pub(crate) struct Resolver<'o> {
     pub(crate) keychain: Keychain<'o>,
-    pub(crate) policies: &'o Policies<'o>,
+    pub(crate) policies: &'o TlsPolicies<'o>,
     pub(crate) allows_external_names: bool,
     /// The caller uses TLS even without a BackendTLSPolicy.
     pub(crate) expects_tls: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Backends<'o> {
     pub(crate) ignores_protocol_hints: bool,
 }
 
-impl Backends<'_> {
+impl Resolver<'_> {
     /// The upstream that a route of the kind `from` in `namespace` refers to.
     pub(crate) fn upstream(
         self,
@@ -37,7 +37,7 @@ impl Backends<'_> {
             return Err(Problem::new("InvalidKind", message));
         }
         let Keychain { objects, grants } = self.keychain;
-        if !grants.permit((from, namespace), Kind::Service, &name) {
+        if !grants.permits((from, namespace), Kind::Service, &name) {
             let from = from.resource().kind;
             let message = format!(
                 "no ReferenceGrant allows {from} resources in namespace `{namespace}` to reference Service `{name}`"
@@ -45,8 +45,8 @@ impl Backends<'_> {
             return Err(Problem::new("RefNotPermitted", message));
         }
         let missing = |message| Problem::new("BackendNotFound", message);
-        let service = objects.read::<Service>(Kind::Service, &name);
-        let is_assumed = objects.assumes(Kind::Service, &name);
+        let service = objects.parse::<Service>(Kind::Service, &name);
+        let is_assumed = objects.is_assumed(Kind::Service, &name);
         let service = service.or_else(|| is_assumed.then(Service::default));
         let service = service.ok_or_else(|| missing(format!("Service `{name}` not found")))?;
         let is_external = service.spec.r#type == "ExternalName";
@@ -60,13 +60,13 @@ impl Backends<'_> {
             ..ServicePort::default()
         });
         let numbered = service.spec.ports.iter().filter(|one| one.port == port);
-        let of_port = numbered.min_by_key(|one| !one.is_tcp()).or(unlisted.as_ref());
-        let of_port = of_port.ok_or_else(|| missing(format!("Service `{name}` has no port {port}")))?;
+        let service_port = numbered.min_by_key(|one| !one.is_tcp()).or(unlisted.as_ref());
+        let service_port = service_port.ok_or_else(|| missing(format!("Service `{name}` has no port {port}")))?;
         let kong = ServiceSettings::read(&name, &service.metadata.annotations, self.keychain)?;
         let annotated = kong.as_ref().and_then(|settings| settings.tls.as_ref());
         // A BackendTLSPolicy decides how the backend is verified, but cannot specify a client certificate.
-        let tls = self.policies.tls(&name, &of_port.name)?.map(|tls| BackendTls {
-            client: annotated.and_then(|annotated| annotated.client.clone()),
+        let tls = self.policies.tls(&name, &service_port.name)?.map(|tls| BackendTls {
+            client_cert: annotated.and_then(|annotated| annotated.client_cert.clone()),
             ..tls
         });
         let is_plain =
@@ -74,7 +74,7 @@ impl Backends<'_> {
         let tls = tls.or_else(|| annotated.cloned()).filter(|_| !is_plain);
         let can_use_tls = tls.is_some() || self.expects_tls || self.ignores_protocol_hints;
         let hints_http2 =
-            is_http2(of_port, can_use_tls, &name)? || kong.as_ref().is_some_and(|settings| settings.is_http2);
+            is_http2(service_port, can_use_tls, &name)? || kong.as_ref().is_some_and(|settings| settings.is_http2);
         let is_http2 = from == Kind::GrpcRoute || (hints_http2 && !self.ignores_protocol_hints);
         Ok(Upstream {
             service: name,
@@ -83,9 +83,9 @@ impl Backends<'_> {
             is_http2,
             tls,
             kong,
-            tuning: Tuning {
+            tuning: UpstreamOptions {
                 transport: is_plain.then(|| "plain".to_owned()),
-                ..Tuning::default()
+                ..UpstreamOptions::default()
             },
             listener_tls: None,
         })
@@ -99,7 +99,7 @@ impl Backends<'_> {
             format!(
                 "Service `{name}` has type ExternalName; set `kubernetes.external_names: true` to allow it"
             )
-        } else if matches!(Hostname::read(host), Some(Hostname::Exact(_))) || host.parse::<Ipv4Addr>().is_ok()
+        } else if matches!(Hostname::parse(host), Some(Hostname::Exact(_))) || host.parse::<Ipv4Addr>().is_ok()
         {
             return Ok(host.to_owned());
         } else {
@@ -111,17 +111,17 @@ impl Backends<'_> {
 
 /// Whether the pods speak HTTP/2, by the protocol that the Service names (KEP-3726).
 fn is_http2(port: &ServicePort, has_tls: bool, service: &Name) -> Result<bool, Problem> {
-    let refused = |message: String| Err(Problem::new("UnsupportedProtocol", message));
+    let unsupported = |message: String| Err(Problem::new("UnsupportedProtocol", message));
     let number = port.port;
     if !port.is_tcp() {
-        return refused(format!("port {number} of Service `{service}` is not a TCP port"));
+        return unsupported(format!("port {number} of Service `{service}` is not a TCP port"));
     }
     let protocol = port.app_protocol.as_deref().unwrap_or_default();
     let wants_tls = matches!(&*protocol.to_ascii_lowercase(), "https" | "kubernetes.io/wss");
     if wants_tls && !has_tls {
         let message =
             format!("port {number} of Service `{service}` requires TLS; create a BackendTLSPolicy for it");
-        return refused(message);
+        return unsupported(message);
     }
     Ok(protocol == "kubernetes.io/h2c")
 }

@@ -13,7 +13,7 @@ pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A timeout of a route. One above the maximum is disabled, so that it never fires early.
-pub(crate) fn timeout(time: Duration, origin: &Origin) -> Item {
+pub(crate) fn timeout_item(time: Duration, origin: &Origin) -> Item {
     let time = if time > TIMEOUT_MAX { Duration::ZERO } else { time };
     Item::text(origin, format_duration(time))
 }

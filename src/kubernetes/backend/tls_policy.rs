@@ -14,29 +14,29 @@ pub(crate) struct BackendTls {
     /// The name that the pods' certificates are for.
     pub(crate) server_name: String,
     /// The authorities that vouch for them, as PEM; without, those that the system trusts.
-    pub(crate) authorities: Option<String>,
+    pub(crate) ca_bundle: Option<String>,
     /// Nobody says whom to trust, and whoever answers is believed.
-    pub(crate) believes_anybody: bool,
+    pub(crate) is_insecure: bool,
     /// The certificate that Weir presents.
-    pub(crate) client: Option<Certificate>,
+    pub(crate) client_cert: Option<Certificate>,
 }
 
 impl BackendTls {
     /// As ingress-nginx speaks to `service`: to whoever answers.
-    pub(crate) fn with_anybody(service: &Name) -> Self {
+    pub(crate) fn insecure(service: &Name) -> Self {
         Self {
-            believes_anybody: true,
+            is_insecure: true,
             ..Self::verified(Self::default_server_name(service), None)
         }
     }
 
-    /// Verifies the backend's certificate for `server_name`, against `authorities` or else those of the system.
-    pub(crate) fn verified(server_name: String, authorities: Option<String>) -> Self {
+    /// Verifies the backend's certificate for `server_name`, against `ca_bundle` or else those of the system.
+    pub(crate) fn verified(server_name: String, ca_bundle: Option<String>) -> Self {
         Self {
             server_name,
-            authorities,
-            believes_anybody: false,
-            client: None,
+            ca_bundle,
+            is_insecure: false,
+            client_cert: None,
         }
     }
 
@@ -48,14 +48,14 @@ impl BackendTls {
     pub(crate) fn to_item(&self, origin: &Origin) -> Item {
         let mut item = Item::section(origin);
         item.set("server_name", &self.server_name);
-        if let Some(authorities) = &self.authorities {
-            item.set("ca_file", authorities);
+        if let Some(ca_bundle) = &self.ca_bundle {
+            item.set("ca_file", ca_bundle);
         }
-        if let Some(client) = &self.client {
+        if let Some(client) = &self.client_cert {
             item.set("certificate", &client.cert);
             item.set("key", &client.key);
         }
-        if self.believes_anybody {
+        if self.is_insecure {
             item.set("insecure_accept_any_certificate", true);
         }
         item
@@ -63,13 +63,13 @@ impl BackendTls {
 }
 
 /// All policies, the one that prevails first.
-pub(crate) struct Policies<'o> {
-    pub(crate) policies: Vec<Policy<'o>>,
+pub(crate) struct TlsPolicies<'o> {
+    pub(crate) policies: Vec<TlsPolicy<'o>>,
     /// Which of them holds for a Service, or for the port of that name.
     by_target: BTreeMap<(Name, Option<String>), usize>,
 }
 
-pub(crate) struct Policy<'o> {
+pub(crate) struct TlsPolicy<'o> {
     pub(crate) object: Object<'o, BackendTlsPolicySpec>,
     tls: Result<BackendTls, Problem>,
     /// What it refers to in vain.
@@ -78,18 +78,18 @@ pub(crate) struct Policy<'o> {
     conflict: Option<Problem>,
 }
 
-impl Policy<'_> {
+impl TlsPolicy<'_> {
     /// What keeps it from being accepted.
-    pub(crate) fn refused(&self) -> Option<&Problem> {
+    pub(crate) fn rejection(&self) -> Option<&Problem> {
         self.conflict.as_ref().or(self.tls.as_ref().err())
     }
 }
 
-impl<'o> Policies<'o> {
+impl<'o> TlsPolicies<'o> {
     pub(crate) fn read(keychain: Keychain<'o>, notes: &mut Vec<String>) -> Self {
         let mut objects = keychain
             .objects
-            .all::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes);
+            .parse_all::<BackendTlsPolicySpec>(Kind::BackendTlsPolicy, notes);
         objects.sort_by_cached_key(|one| (one.metadata.creation_timestamp.clone(), one.name));
         let mut by_target = BTreeMap::new();
         let mut policies = Vec::new();
@@ -109,7 +109,7 @@ impl<'o> Policies<'o> {
                 }
             }
             let mut unresolved = None;
-            policies.push(Policy {
+            policies.push(TlsPolicy {
                 tls: backend_tls(&object, keychain, &mut unresolved),
                 unresolved,
                 conflict,
@@ -124,8 +124,8 @@ impl<'o> Policies<'o> {
     /// # Errors
     /// A policy asks for what cannot be done: to go there without would be to trust whoever answers.
     pub(crate) fn tls(&self, service: &Name, port: &str) -> Result<Option<BackendTls>, Problem> {
-        let of = |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
-        let Some(policy) = of(Some(port)).or_else(|| of(None)) else {
+        let lookup = |section: Option<&str>| self.by_target.get(&(service.clone(), section.map(str::to_owned)));
+        let Some(policy) = lookup(Some(port)).or_else(|| lookup(None)) else {
             return Ok(None);
         };
         let policy = &self.policies[*policy];
@@ -150,7 +150,7 @@ fn backend_tls(
 ) -> Result<BackendTls, Problem> {
     let invalid = |message: String| Err(Problem::new("Invalid", message));
     let validation = &object.spec.validation;
-    let Some(Hostname::Exact(server_name)) = Hostname::read(&validation.hostname) else {
+    let Some(Hostname::Exact(server_name)) = Hostname::parse(&validation.hostname) else {
         return invalid(format!("invalid hostname `{}`", validation.hostname));
     };
     if !validation.subject_alt_names.is_empty() {
@@ -170,10 +170,10 @@ fn backend_tls(
         _ => {}
     }
     let (references, namespace) = (&validation.ca_certificate_refs, &object.name.namespace);
-    let authorities = keychain.ca_bundle(references, namespace, "InvalidKind", unresolved);
-    if authorities.is_none() {
+    let ca_bundle = keychain.ca_bundle(references, namespace, "InvalidKind", unresolved);
+    if ca_bundle.is_none() {
         let message = "`caCertificateRefs` references no valid CA certificate";
         return Err(Problem::new("NoValidCACertificate", message));
     }
-    Ok(BackendTls::verified(server_name, authorities))
+    Ok(BackendTls::verified(server_name, ca_bundle))
 }

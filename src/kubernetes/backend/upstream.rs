@@ -4,7 +4,7 @@ use weir_config::document::Item;
 
 use super::kong_annotations::ServiceSettings;
 use super::tls_policy::BackendTls;
-use crate::resources::{Certificate, Kind, Name, hashed, origin};
+use crate::resources::{Certificate, Kind, Name, with_hash, origin};
 
 /// A Service port with its connection settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,14 +17,14 @@ pub(crate) struct Upstream {
     pub(crate) tls: Option<BackendTls>,
     /// From Kong's annotations on the Service.
     pub(crate) kong: Option<Box<ServiceSettings>>,
-    pub(crate) tuning: Tuning,
+    pub(crate) tuning: UpstreamOptions,
     /// The TLS settings that apply only to requests from an HTTPS listener.
     pub(crate) listener_tls: Option<Box<BackendTls>>,
 }
 
 /// Upstream settings from the annotations of an Ingress, or from a Gateway. Each combination is a separate upstream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Tuning {
+pub(crate) struct UpstreamOptions {
     /// Names the use of TLS, if that is not the Service's own.
     pub(crate) transport: Option<String>,
     pub(crate) connect_seconds: Option<u32>,
@@ -35,7 +35,7 @@ pub(crate) struct Tuning {
     pub(crate) gateway: Option<Name>,
 }
 
-impl Tuning {
+impl UpstreamOptions {
     /// The end of the upstream's name; empty for the defaults.
     fn suffix(&self) -> String {
         let parts = [
@@ -47,12 +47,12 @@ impl Tuning {
                 .map(|key| format!("_hash-{}", key.replace(':', "-"))),
             self.gateway
                 .as_ref()
-                .map(|gateway| format!("_{}", hashed("client", &gateway.to_string()))),
+                .map(|gateway| format!("_{}", with_hash("client", &gateway.to_string()))),
         ];
         parts.into_iter().flatten().collect()
     }
 
-    fn put_into(&self, upstream: &mut Item) {
+    fn apply_to(&self, upstream: &mut Item) {
         for (key, seconds) in [
             ("connect_timeout", self.connect_seconds),
             ("idle_timeout", self.idle_seconds),
@@ -80,16 +80,16 @@ impl Upstream {
     }
 
     /// Uses `tls` instead of the settings of the Service. That takes another name, or other routes to the Service would change too.
-    pub(crate) fn secure(&mut self, tls: BackendTls) {
+    pub(crate) fn override_tls(&mut self, tls: BackendTls) {
         if self.tls.as_ref() == Some(&tls) {
             return;
         }
-        let client = tls.client.as_ref().map(|client| &client.cert);
-        self.tuning.transport = Some(match tls == BackendTls::with_anybody(&self.service) {
+        let client = tls.client_cert.as_ref().map(|client| &client.cert);
+        self.tuning.transport = Some(match tls == BackendTls::insecure(&self.service) {
             true => "tls".to_owned(),
-            false => hashed(
+            false => with_hash(
                 "tls",
-                &format!("{} {:?} {client:?}", tls.server_name, tls.authorities),
+                &format!("{} {:?} {client:?}", tls.server_name, tls.ca_bundle),
             ),
         });
         self.tls = Some(tls);
@@ -97,13 +97,13 @@ impl Upstream {
 
     /// Whether it uses TLS, and the Service specifies no client certificate.
     pub(crate) fn lacks_client_certificate(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.client.is_none())
+        self.tls.as_ref().is_some_and(|tls| tls.client_cert.is_none())
     }
 
     /// Presents the client `certificate` of `gateway`, if it lacks one.
-    pub(crate) fn present(&mut self, certificate: &Certificate, gateway: &Name) {
-        if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client.is_none()) {
-            tls.client = Some(certificate.clone());
+    pub(crate) fn set_client_cert(&mut self, certificate: &Certificate, gateway: &Name) {
+        if let Some(tls) = self.tls.as_mut().filter(|tls| tls.client_cert.is_none()) {
+            tls.client_cert = Some(certificate.clone());
             self.tuning.gateway = Some(gateway.clone());
         }
     }
@@ -132,15 +132,15 @@ impl Upstream {
             item.put("tls", tls.to_item(&origin));
         }
         if let Some(settings) = &self.kong {
-            settings.put_into(&mut item);
+            settings.apply_to(&mut item);
         }
-        self.tuning.put_into(&mut item);
+        self.tuning.apply_to(&mut item);
         item
     }
 }
 
 /// The Service of the upstream with this [`Upstream::name`], as `NAMESPACE_NAME`.
-pub(crate) fn service_of(upstream: &str) -> &str {
+pub(crate) fn service_key(upstream: &str) -> &str {
     upstream
         .match_indices('_')
         .nth(1)

@@ -23,20 +23,20 @@ pub(crate) fn validate(kind: Kind, name: &Name, object: &Value) -> Result<(), St
         return Err(format!("the value of `{key}` is not a string; put it in quotes"));
     }
     match kind {
-        Kind::Ingress => ingress(&object["spec"]),
+        Kind::Ingress => validate_ingress(&object["spec"]),
         Kind::LimitPolicy => crate::limit_policy::schema::validate(&object["spec"]),
         _ => Ok(()),
     }
 }
 
 /// Follows `ValidateIngressSpec` of Kubernetes (pkg/apis/networking/validation).
-fn ingress(spec: &Value) -> Result<(), String> {
+fn validate_ingress(spec: &Value) -> Result<(), String> {
     if spec["rules"][0].is_null() && spec["defaultBackend"].is_null() {
         return Err("an Ingress needs `spec.rules` or `spec.defaultBackend`".to_owned());
     }
-    let rejected = |place: &str, problem: &str| format!("the API server rejects `spec.{place}`: {problem}");
+    let rejected = |field: &str, problem: &str| format!("the API server rejects `spec.{field}`: {problem}");
     if !spec["defaultBackend"].is_null() {
-        backend(&spec["defaultBackend"]).map_err(|problem| rejected("defaultBackend", problem))?;
+        validate_backend(&spec["defaultBackend"]).map_err(|problem| rejected("defaultBackend", problem))?;
     }
     for (number, rule) in array_items(&spec["rules"]).enumerate() {
         if rule["host"]
@@ -52,14 +52,14 @@ fn ingress(spec: &Value) -> Result<(), String> {
             return Err(rejected(&format!("rules[{number}].http"), "it needs `paths`"));
         }
         for (index, one) in array_items(&rule["http"]["paths"]).enumerate() {
-            path(one)
+            validate_path(one)
                 .map_err(|problem| rejected(&format!("rules[{number}].http.paths[{index}]"), problem))?;
         }
     }
     Ok(())
 }
 
-fn path(entry: &Value) -> Result<(), &'static str> {
+fn validate_path(entry: &Value) -> Result<(), &'static str> {
     let is_strict = match entry["pathType"].as_str() {
         Some("Exact" | "Prefix") => true,
         Some("ImplementationSpecific") => false,
@@ -73,10 +73,10 @@ fn path(entry: &Value) -> Result<(), &'static str> {
     if is_strict && (has_dots || ["//", "%2f", "%2F"].iter().any(|part| path.contains(part))) {
         return Err("an Exact or Prefix `path` cannot have `//`, `%2F` or dot segments");
     }
-    backend(&entry["backend"])
+    validate_backend(&entry["backend"])
 }
 
-fn backend(backend: &Value) -> Result<(), &'static str> {
+fn validate_backend(backend: &Value) -> Result<(), &'static str> {
     let service = &backend["service"];
     if service.is_null() == backend["resource"].is_null() {
         return Err("the backend needs either `service` or `resource`");

@@ -6,16 +6,16 @@ use serde_json::{Value, json};
 use weir_config::Config;
 
 use crate::backend::parse_target;
-use crate::ingress::{IS_DEFAULT, OTHERS};
-use crate::options::{CLASS, KONG_CONTROLLER, Options};
-use crate::resources::{Kind, Name, Objects, WEIR};
+use crate::ingress::{IS_DEFAULT, REPLACEABLE};
+use crate::options::{CLASS_ANNOTATION, KONG_CONTROLLER, Options};
+use crate::resources::{Kind, Name, Objects, WEIR_GROUP};
 
 /// Adds the classes that objects name but the input lacks, and returns a sentence for each one that is a guess.
-pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
+pub(crate) fn add_classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     let mut assumptions = adopt_chart_classes(objects, options);
-    let has_classes = objects.of(Kind::IngressClass).next().is_some();
+    let has_classes = objects.iter(Kind::IngressClass).next().is_some();
     let used = |kind, class: fn(&Value) -> Option<&str>| -> BTreeSet<Option<String>> {
-        let all = objects.of(kind);
+        let all = objects.iter(kind);
         all.map(|(_, object)| class(&object.to_value()).map(str::to_owned))
             .collect()
     };
@@ -29,7 +29,7 @@ pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
         .filter(|class| !has_classes || class.as_deref() == Some("weir"))
     {
         let name = class.as_deref().unwrap_or("nginx");
-        let Some((_, controller)) = OTHERS
+        let Some((_, controller)) = REPLACEABLE
             .into_iter()
             .chain([("weir", &*options.controller)])
             .find(|(word, _)| name.contains(word))
@@ -38,7 +38,7 @@ pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
         };
         let is_default = ingress_classes.contains(&None) && name == "nginx";
         let object = json!({"metadata": {"annotations": {IS_DEFAULT: is_default.to_string()}}, "spec": {"controller": controller}});
-        add(objects, Kind::IngressClass, name, object);
+        add_if_missing(objects, Kind::IngressClass, name, object);
         if class.is_none() {
             assumptions.push("`nginx` is the default IngressClass".to_owned());
         } else if !["kong", "nginx", "weir"].contains(&name) {
@@ -47,7 +47,7 @@ pub(crate) fn classes(objects: &mut Objects, options: &Options) -> Vec<String> {
     }
     for (name, controller) in [("kong", KONG_CONTROLLER), ("weir", &*options.controller)] {
         if gateway_classes.contains(&Some(name.to_owned())) {
-            add(
+            add_if_missing(
                 objects,
                 Kind::GatewayClass,
                 name,
@@ -69,7 +69,7 @@ fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> 
         (Kind::GatewayClass, "controllerName"),
     ] {
         let classes: Vec<_> = objects
-            .of(kind)
+            .iter(kind)
             .map(|(name, class)| (name.clone(), class.to_value()))
             .collect();
         for (name, mut class) in classes {
@@ -77,7 +77,7 @@ fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> 
             if controller != options.controller
                 && controller
                     .split_once('/')
-                    .is_some_and(|(domain, _)| domain == WEIR)
+                    .is_some_and(|(domain, _)| domain == WEIR_GROUP)
             {
                 let word = kind.resource().kind;
                 assumptions.push(format!(
@@ -92,11 +92,11 @@ fn adopt_chart_classes(objects: &mut Objects, options: &Options) -> Vec<String> 
 }
 
 pub(crate) fn ingress_class(ingress: &Value) -> Option<&str> {
-    let annotated = ingress["metadata"]["annotations"][CLASS].as_str();
+    let annotated = ingress["metadata"]["annotations"][CLASS_ANNOTATION].as_str();
     ingress["spec"]["ingressClassName"].as_str().or(annotated)
 }
 
-fn add(objects: &mut Objects, kind: Kind, name: &str, object: Value) {
+fn add_if_missing(objects: &mut Objects, kind: Kind, name: &str, object: Value) {
     let name = Name::new("", name);
     if objects.get(kind, &name).is_none() {
         objects.insert(kind, name, object.into());
@@ -104,9 +104,9 @@ fn add(objects: &mut Objects, kind: Kind, name: &str, object: Value) {
 }
 
 /// The referenced objects that the input lacks, each as `KIND NAMESPACE/NAME`.
-pub(crate) fn unchecked(objects: &Objects, options: &Options, config: Option<&Config>) -> Vec<String> {
+pub(crate) fn missing_objects(objects: &Objects, options: &Options, config: Option<&Config>) -> Vec<String> {
     let mut referenced = crate::references(objects, options);
-    if objects.of(Kind::Ingress).next().is_none() {
+    if objects.iter(Kind::Ingress).next().is_none() {
         referenced.remove(&(Kind::ConfigMap, options.nginx_config_map.name()));
     }
     let targets = config

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::assumptions;
-use super::report::{CheckedObject, Verdict};
-use crate::ingress::{NGINX_PREFIX, Review};
+use super::report::{CheckedObject, CheckResult};
+use crate::ingress::{NGINX_PREFIX, IngressReview};
 use crate::report::ADVISORY;
-use crate::resources::{Kind, Name, ObjectKey, Objects, invalid};
-use crate::translate::{Answer, Outcomes};
+use crate::resources::{Kind, Name, ObjectKey, Objects, invalid_prefix};
+use crate::translate::{Translation, RouteOutcomes};
 
 const NO_REQUESTS: &str = "it gets no requests: other routes with the same hosts and matches take precedence, or its listener is not served";
 
@@ -19,22 +19,22 @@ pub(super) struct Findings<'a> {
     /// The objects with a status from Weir.
     accepted: BTreeSet<(Kind, &'a Name)>,
     /// The Ingresses of Weir's classes.
-    ingresses: BTreeMap<&'a Name, Review>,
-    outcomes: Outcomes,
+    ingresses: BTreeMap<&'a Name, IngressReview>,
+    outcomes: RouteOutcomes,
     /// The notes that no object has claimed yet.
     pub(super) notes: BTreeSet<&'a str>,
 }
 
 impl<'a> Findings<'a> {
-    pub(super) fn new(answer: &'a Answer, outcomes: Outcomes, ingresses: BTreeMap<&'a Name, Review>) -> Self {
+    pub(super) fn new(translation: &'a Translation, outcomes: RouteOutcomes, ingresses: BTreeMap<&'a Name, IngressReview>) -> Self {
         let mut findings = Self {
             outcomes,
             ingresses,
-            accepted: answer.statuses.iter().map(|one| (one.kind, &one.name)).collect(),
-            notes: answer.notes.iter().map(String::as_str).collect(),
+            accepted: translation.statuses.iter().map(|one| (one.kind, &one.name)).collect(),
+            notes: translation.notes.iter().map(String::as_str).collect(),
             ..Self::default()
         };
-        for event in &answer.events {
+        for event in &translation.events {
             let list = match &*event.reason {
                 ADVISORY => &mut findings.advice,
                 _ => &mut findings.problems,
@@ -43,7 +43,7 @@ impl<'a> Findings<'a> {
                 .or_default()
                 .push(&event.message);
         }
-        for gap in &answer.unenforced {
+        for gap in &translation.unenforced {
             // Events usually repeat these.
             findings
                 .problems
@@ -54,7 +54,7 @@ impl<'a> Findings<'a> {
     }
 
     /// `None` for an object that only supports others, and has no problem.
-    pub(super) fn judge(
+    pub(super) fn evaluate(
         &mut self,
         key: &ObjectKey,
         source: &str,
@@ -77,15 +77,15 @@ impl<'a> Findings<'a> {
         let outcome = self.outcomes.take(key);
         let result = if let Some(error) = self.take_parse_error(key) {
             reasons.push(format!("invalid object: {error}"));
-            Verdict::Closed
-        } else if let Some((result, reason)) = self.foreign(key, objects) {
+            CheckResult::Closed
+        } else if let Some((result, reason)) = self.skip_reason(key, objects) {
             reasons.push(reason);
             result
-        } else if outcome.fails {
+        } else if outcome.has_errors {
             let mut causes = outcome.causes;
             causes.retain(|cause| !reasons.contains(cause));
             reasons.extend(causes);
-            Verdict::Closed
+            CheckResult::Closed
         } else if needs_routes && !outcome.has_routes {
             reasons.append(&mut shadowed);
             if outcome.is_accepted {
@@ -93,11 +93,11 @@ impl<'a> Findings<'a> {
             } else if reasons.is_empty() {
                 reasons.push("it has no rule that can be served; see the warnings".to_owned());
             }
-            Verdict::Closed
+            CheckResult::Closed
         } else if reasons.is_empty() {
-            is_reported(kind).then_some(Verdict::Working)?
+            is_reported(kind).then_some(CheckResult::Working)?
         } else {
-            Verdict::Different
+            CheckResult::Different
         };
         notes.append(&mut shadowed);
         Some(CheckedObject {
@@ -112,17 +112,17 @@ impl<'a> Findings<'a> {
     }
 
     fn take_parse_error(&mut self, (kind, name): &ObjectKey) -> Option<&'a str> {
-        let prefix = invalid(*kind, name);
+        let prefix = invalid_prefix(*kind, name);
         let note = *self.notes.iter().find(|note| note.starts_with(&prefix))?;
         self.notes.remove(note);
         note.strip_prefix(&prefix)
     }
 
     /// The result and the reason for an object that Weir does not adopt.
-    fn foreign(&self, (kind, name): &ObjectKey, objects: &Objects) -> Option<(Verdict, String)> {
+    fn skip_reason(&self, (kind, name): &ObjectKey, objects: &Objects) -> Option<(CheckResult, String)> {
         let reason = match kind {
             Kind::Ingress if self.ingresses.contains_key(name) => return None,
-            Kind::Ingress => return Some(foreign_ingress(&objects.get(*kind, name)?.to_value())),
+            Kind::Ingress => return Some(unadopted_ingress(&objects.get(*kind, name)?.to_value())),
             _ if self.accepted.contains(&(*kind, name)) => return None,
             Kind::Gateway => "its GatewayClass is not Weir's, or is not in the input",
             Kind::HttpRoute | Kind::GrpcRoute | Kind::ListenerSet => {
@@ -130,12 +130,12 @@ impl<'a> Findings<'a> {
             }
             _ => return None,
         };
-        Some((Verdict::Skipped, reason.to_owned()))
+        Some((CheckResult::Skipped, reason.to_owned()))
     }
 }
 
 /// An Ingress that seems to be written for ingress-nginx would lose its controller.
-fn foreign_ingress(ingress: &serde_json::Value) -> (Verdict, String) {
+fn unadopted_ingress(ingress: &serde_json::Value) -> (CheckResult, String) {
     let mut annotations = ingress["metadata"]["annotations"]
         .as_object()
         .into_iter()
@@ -152,8 +152,8 @@ fn foreign_ingress(ingress: &serde_json::Value) -> (Verdict, String) {
         ),
     };
     match is_for_nginx {
-        true => (Verdict::Closed, reason),
-        false => (Verdict::Skipped, reason),
+        true => (CheckResult::Closed, reason),
+        false => (CheckResult::Skipped, reason),
     }
 }
 

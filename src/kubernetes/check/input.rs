@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::admission::validate;
-use super::syntax::{Parsed, parse};
+use super::syntax::{ParsedDocument, parse};
 use crate::resources::{Kind, Name};
 
 /// The largest input: 10,000 Ingresses with their Services and Secrets take about half of it.
@@ -15,7 +15,7 @@ pub const MANIFEST_BYTES_MAX: usize = 256 << 20;
 const ERRORS_MAX: usize = 100;
 
 /// Kinds that route requests for a controller that Weir replaces, but that Weir does not read.
-const UNSUPPORTED: [&str; 7] = [
+const UNSUPPORTED_KINDS: [&str; 7] = [
     "KongIngress",
     "KongUpstreamPolicy",
     "TCPIngress",
@@ -72,14 +72,14 @@ pub(crate) fn read(text: &str) -> Input {
 }
 
 impl Input {
-    fn add(&mut self, parsed: Parsed) {
+    fn add(&mut self, parsed: ParsedDocument) {
         let mut objects = Vec::new();
         flatten(parsed.values.into(), None, &mut objects);
         self.count += objects.len();
         // The items of a list have no known lines.
         let mut subject = (objects.len() == 1).then(String::new);
         for object in objects {
-            match (document(object), parsed.line) {
+            match (read_document(object), parsed.line) {
                 (Ok(None), _) => {}
                 (Ok(Some(document)), _) => {
                     subject = subject.map(|_| format!("{} {}: ", document.kind, document.name));
@@ -118,7 +118,7 @@ fn flatten(mut value: Value, list: Option<(&str, &Value)>, objects: &mut Vec<Val
     }
 }
 
-fn document(mut object: Value) -> Result<Option<Document>, String> {
+fn read_document(mut object: Value) -> Result<Option<Document>, String> {
     let kind = object["kind"].as_str().unwrap_or_default().to_owned();
     let version = object["apiVersion"].as_str().unwrap_or_default().to_owned();
     let group = version.split_once('/').map_or("", |(group, _)| group);
@@ -126,7 +126,7 @@ fn document(mut object: Value) -> Result<Option<Document>, String> {
     let is_removed = kind == "Ingress" && (group == "extensions" || version == "networking.k8s.io/v1beta1");
     // Other projects use some of these names in their own groups.
     let known = known.filter(|known| known.resource().group == group || is_removed || version.is_empty());
-    if known.is_none() && !UNSUPPORTED.contains(&&*kind) && !is_misspelled(&kind) {
+    if known.is_none() && !UNSUPPORTED_KINDS.contains(&&*kind) && !is_misspelled(&kind) {
         return Ok(None);
     }
     empty_null_strings(object.pointer_mut("/metadata/annotations"));
@@ -144,7 +144,7 @@ fn document(mut object: Value) -> Result<Option<Document>, String> {
         Some(_) if is_removed => Err(format!(
             "`{version}` was removed in Kubernetes 1.22; use `networking.k8s.io/v1`"
         )),
-        Some(known) => validate(known, &name, &object).map(|()| (known, stored(known, object))),
+        Some(known) => validate(known, &name, &object).map(|()| (known, normalize(known, object))),
     };
     Ok(Some(Document { kind, name, content }))
 }
@@ -157,7 +157,7 @@ fn is_misspelled(kind: &str) -> bool {
 }
 
 /// The object as the API server would store it, without the status of its current controller.
-fn stored(kind: Kind, mut object: Value) -> Value {
+fn normalize(kind: Kind, mut object: Value) -> Value {
     let Some(fields) = object.as_object_mut() else {
         return object;
     };

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::findings::Findings;
-use super::report::{CheckedObject, ManifestReport, Verdict};
+use super::report::{CheckedObject, ManifestReport, CheckResult};
 use super::{assumptions, input};
 use crate::ingress::{differences, review};
 use crate::options::Options;
 use crate::resources::{Kind, Name, ObjectKey, Objects};
-use crate::translate::answer_with_outcomes;
+use crate::translate::translate_with_outcomes;
 
 /// Sorts after every real `creationTimestamp`.
 const NOT_YET_CREATED: &str = "9999-12-31T23:59:59Z";
@@ -46,10 +46,10 @@ impl Manifests {
                         .objects
                         .get(kind, &name)
                         .is_some_and(|known| *known != object);
-                    let former = self.sources.insert((kind, name.clone()), source.to_owned());
-                    if let Some(former) = former.filter(|_| differs) {
+                    let previous = self.sources.insert((kind, name.clone()), source.to_owned());
+                    if let Some(previous) = previous.filter(|_| differs) {
                         self.warnings.push(format!(
-                            "{} {name} in {former} is not checked, because {source} defines it again",
+                            "{} {name} in {previous} is not checked, because {source} defines it again",
                             document.kind
                         ));
                     }
@@ -59,7 +59,7 @@ impl Manifests {
                     kind: document.kind,
                     name: name.to_string(),
                     source: source.to_owned(),
-                    result: Verdict::Closed,
+                    result: CheckResult::Closed,
                     reasons: vec![reason],
                     differences: Vec::new(),
                     notes: Vec::new(),
@@ -98,23 +98,23 @@ impl Manifests {
                 ));
             }
         }
-        let assumptions = assumptions::classes(&mut self.objects, options);
+        let assumptions = assumptions::add_classes(&mut self.objects, options);
         let options = &Options {
             is_trial: false,
             ..options.clone()
         };
-        let (answer, outcomes) = answer_with_outcomes(&self.objects, options);
+        let (translation, outcomes) = translate_with_outcomes(&self.objects, options);
         let ingresses = review(&self.objects, options);
         let has_nginx = ingresses.values().any(|ingress| ingress.is_nginx);
-        let mut findings = Findings::new(&answer, outcomes, ingresses);
-        let judge = |(key, source): (&ObjectKey, &String)| findings.judge(key, source, &self.objects);
-        let mut objects: Vec<_> = self.sources.iter().filter_map(judge).collect();
+        let mut findings = Findings::new(&translation, outcomes, ingresses);
+        let evaluate = |(key, source): (&ObjectKey, &String)| findings.evaluate(key, source, &self.objects);
+        let mut objects: Vec<_> = self.sources.iter().filter_map(evaluate).collect();
         objects.append(&mut self.unsupported);
         self.warnings
             .extend(findings.notes.into_iter().map(str::to_owned));
         ManifestReport {
             objects,
-            unchecked: assumptions::unchecked(&self.objects, options, answer.configuration.as_ref()),
+            unchecked: assumptions::missing_objects(&self.objects, options, translation.configuration.as_ref()),
             assumptions,
             differences: differences::common()
                 .filter(|_| has_nginx)

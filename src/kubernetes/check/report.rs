@@ -29,7 +29,7 @@ pub struct CheckedObject {
     /// The file that defines it.
     pub source: String,
     /// How Weir serves it.
-    pub result: Verdict,
+    pub result: CheckResult,
     /// Why it is not working.
     pub reasons: Vec<String>,
     /// Minor differences from ingress-nginx, which do not affect the result.
@@ -42,7 +42,7 @@ pub struct CheckedObject {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
-pub enum Verdict {
+pub enum CheckResult {
     /// It belongs to another controller.
     Skipped,
     /// As it is written.

@@ -13,7 +13,7 @@ const BOUNDS: Bounds = Bounds {
 };
 
 /// The values of one document.
-pub(crate) struct Parsed {
+pub(crate) struct ParsedDocument {
     /// Its first line, if the input is YAML.
     pub(crate) line: Option<u64>,
     pub(crate) values: Vec<Value>,
@@ -22,10 +22,10 @@ pub(crate) struct Parsed {
 }
 
 /// Each document of `text`, or its syntax error.
-pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String>> + '_> {
+pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<ParsedDocument, String>> + '_> {
     // Several JSON values in a row are not YAML.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
-        return Box::new(std::iter::once(Ok(Parsed {
+        return Box::new(std::iter::once(Ok(ParsedDocument {
             line: None,
             values,
             duplicate: None,
@@ -35,7 +35,7 @@ pub(crate) fn parse(text: &str) -> Box<dyn Iterator<Item = Result<Parsed, String
     Box::new(split(text).into_iter().map(move |(first_line, text)| {
         let checked = budget.check(text);
         checked.map_err(|(exceeded, line)| format!("{exceeded} at line {}", first_line + line as u64 - 1))?;
-        document(first_line, text)
+        parse_document(first_line, text)
     }))
 }
 
@@ -57,14 +57,14 @@ fn split(text: &str) -> Vec<(u64, &str)> {
     parts
 }
 
-fn document(first_line: u64, text: &str) -> Result<Parsed, String> {
-    let line_of = |error: &Error| error.location().map_or(1, |place| place.line().max(1));
-    let (values, duplicate) = match yaml(text, DuplicateKeyPolicy::Error) {
+fn parse_document(first_line: u64, text: &str) -> Result<ParsedDocument, String> {
+    let line_of = |error: &Error| error.location().map_or(1, |location| location.line().max(1));
+    let (values, duplicate) = match parse_yaml(text, DuplicateKeyPolicy::Error) {
         Err(ref error @ Error::DuplicateMappingKey { ref key, .. }) => {
             let key = key.as_ref().map_or(String::new(), |key| format!(" `{key}`"));
             let line = first_line + line_of(error) - 1;
             let message = format!("duplicate key{key} at line {line}; as in kubectl, the last value counts");
-            (yaml(text, DuplicateKeyPolicy::LastWins), Some(message))
+            (parse_yaml(text, DuplicateKeyPolicy::LastWins), Some(message))
         }
         values => (values, None),
     };
@@ -80,14 +80,14 @@ fn document(first_line: u64, text: &str) -> Result<Parsed, String> {
             false => format!("invalid YAML: {error}"),
         }
     })?;
-    Ok(Parsed {
+    Ok(ParsedDocument {
         line: Some(first_line),
         values,
         duplicate,
     })
 }
 
-fn yaml(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, Error> {
+fn parse_yaml(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, Error> {
     let mut options = serde_options();
     options.duplicate_keys = duplicate_keys;
     serde_saphyr::from_multiple_with_options(text, options)

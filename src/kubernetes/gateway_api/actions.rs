@@ -4,7 +4,7 @@ use weir_config::Origin;
 use weir_config::document::Item;
 
 use super::filters;
-use crate::backend::{Backends, Upstream};
+use crate::backend::{Resolver, Upstream};
 use crate::resources::spec::route::{BackendRef, Filter, Timeouts};
 use crate::resources::{Kind, Name, Problem, unsupported};
 use crate::route_model::{Action, Backend, WEIGHT_MAX};
@@ -16,11 +16,11 @@ const MIRRORS_MAX: usize = 16;
 
 /// Whose rule it is, and where its references lead.
 #[derive(Clone, Copy)]
-pub(crate) struct Context<'c> {
+pub(crate) struct RuleContext<'c> {
     pub(crate) kind: Kind,
     pub(crate) route: &'c Name,
     pub(crate) origin: &'c Origin,
-    pub(crate) backends: Backends<'c>,
+    pub(crate) backends: Resolver<'c>,
 }
 
 impl Action {
@@ -29,16 +29,16 @@ impl Action {
         filters: &[Filter],
         backends: &[BackendRef],
         timeouts: &Timeouts,
-        context: Context<'_>,
+        context: RuleContext<'_>,
         unresolved: &mut Vec<Problem>,
     ) -> Result<Self, Problem> {
-        let mut action = Self::failing(context.failure());
+        let mut action = Self::error(context.error_status());
         for reference in backends {
             let upstream = context.upstream(reference, unresolved);
             action.backends.push(Backend {
                 upstream,
                 weight: reference.weight.unwrap_or(1).min(WEIGHT_MAX),
-                headers: own_headers(&reference.filters, context.origin)?,
+                headers: backend_headers(&reference.filters, context.origin)?,
             });
         }
         for (index, filter) in filters.iter().enumerate() {
@@ -49,27 +49,27 @@ impl Action {
                     filter.r#type
                 )));
             }
-            action.add(filter, context, unresolved)?;
+            action.add_filter(filter, context, unresolved)?;
         }
         if action.backends.len() > BACKENDS_MAX || action.mirrors.len() > MIRRORS_MAX {
             let message =
                 format!("a rule supports at most {BACKENDS_MAX} backends and {MIRRORS_MAX} mirrors");
             return Err(unsupported(message));
         }
-        let has = |key| action.filters.upstream.iter().any(|(known, _)| *known == key);
+        let has = |key| action.filters.forward.iter().any(|(known, _)| *known == key);
         if action.filters.redirect.is_some() && has("rewrite") {
             let message = "RequestRedirect and URLRewrite cannot be combined; remove one of them";
             return Err(incompatible(message.to_owned()));
         }
         let timeouts = filters::timeouts(timeouts, context.origin)?;
-        action.filters.upstream.extend(timeouts);
+        action.filters.forward.extend(timeouts);
         Ok(action)
     }
 
-    fn add(
+    fn add_filter(
         &mut self,
         filter: &Filter,
-        context: Context<'_>,
+        context: RuleContext<'_>,
         unresolved: &mut Vec<Problem>,
     ) -> Result<(), Problem> {
         let origin = context.origin;
@@ -81,23 +81,23 @@ impl Action {
                 return Err(unsupported(message));
             }
             let changes = filters::header_changes(spec, origin);
-            filters.upstream.push(("request_headers", changes));
+            filters.forward.push(("request_headers", changes));
         } else if let ("ResponseHeaderModifier", Some(spec)) =
             (&*filter.r#type, &filter.response_header_modifier)
         {
             let changes = filters::header_changes(spec, origin);
-            filters.always.push(("response_headers", changes));
+            filters.common.push(("response_headers", changes));
         } else if let ("RequestRedirect", Some(spec)) = (&*filter.r#type, &filter.request_redirect) {
             filters.redirect = Some(filters::redirect(spec, origin)?);
         } else if let ("URLRewrite", Some(spec)) = (&*filter.r#type, &filter.url_rewrite) {
             let rewrite = filters::rewrite(spec, origin)?;
             if !rewrite.is_empty() {
-                filters.upstream.push(("rewrite", rewrite));
+                filters.forward.push(("rewrite", rewrite));
             }
         } else if let ("CORS", Some(spec)) = (&*filter.r#type, &filter.cors) {
-            filters.always.push(("cors", filters::cors(spec, origin)));
+            filters.common.push(("cors", filters::cors(spec, origin)));
         } else if let ("RequestMirror", Some(spec)) = (&*filter.r#type, &filter.request_mirror) {
-            let share = filters::share(spec)?;
+            let share = filters::mirror_fraction(spec)?;
             let upstream = context.upstream(&spec.backend_ref, unresolved);
             self.mirrors.extend(upstream.map(|upstream| (upstream, share)));
         } else if let ("ExtensionRef", Some(reference)) = (&*filter.r#type, &filter.extension_ref) {
@@ -116,9 +116,9 @@ impl Action {
     }
 }
 
-impl Context<'_> {
+impl RuleContext<'_> {
     /// What a request gets that has no backend: clients of gRPC take 503 for `UNAVAILABLE`.
-    pub(crate) fn failure(self) -> u16 {
+    pub(crate) fn error_status(self) -> u16 {
         if self.kind == Kind::GrpcRoute { 503 } else { 500 }
     }
 
@@ -130,7 +130,7 @@ impl Context<'_> {
 }
 
 /// What the filters of a single backend change in the header of its requests.
-fn own_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
+fn backend_headers(filters: &[Filter], origin: &Origin) -> Result<Option<Item>, Problem> {
     let Some(filter) = filters.first() else {
         return Ok(None);
     };

@@ -9,7 +9,7 @@ use crate::resources::{GATEWAY_API, Hostname, Kind, Name, Objects, Problem};
 use crate::route_model::Route;
 
 /// A listener: the places of its Gateway and of itself in that.
-pub(crate) type ListenerPlace = (usize, usize);
+pub(crate) type ListenerId = (usize, usize);
 
 /// What became of one parent that a route names.
 #[derive(Debug)]
@@ -18,133 +18,133 @@ pub(crate) struct Attachment {
     /// The place of the Gateway.
     pub(crate) gateway: usize,
     /// The listeners that take it, or why none does.
-    pub(crate) listeners: Result<Vec<usize>, Problem>,
+    pub(crate) select_listeners: Result<Vec<usize>, Problem>,
 }
 
 /// For each of `routes`, which are in the order of precedence, what became of those of its parents that are among `gateways`.
-pub(crate) fn all(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Objects) -> Vec<Vec<Attachment>> {
-    let mut places = BTreeMap::new();
-    for (place, gateway) in gateways.iter().enumerate() {
+pub(crate) fn attach_routes(routes: &[Route<'_>], gateways: &[Gateway<'_>], objects: &Objects) -> Vec<Vec<Attachment>> {
+    let mut parents = BTreeMap::new();
+    for (position, gateway) in gateways.iter().enumerate() {
         for set in (0..gateway.sets.len()).map(Some).chain([None]) {
             let (kind, name) = gateway.owner(set);
-            places.insert((kind.resource().kind, name.clone()), (place, set));
+            parents.insert((kind.resource().kind, name.clone()), (position, set));
         }
     }
-    let mut hosts = Hosts::default();
+    let mut hosts = HostClaims::default();
     let mut attach = |route: &Route<'_>| {
         let mut attachments = Vec::new();
         for parent in &route.parents {
             let namespace = parent.namespace.as_deref().unwrap_or(&route.name.namespace);
-            let place = places.get(&(&*parent.kind, Name::new(namespace, &*parent.name)));
-            let Some(&(place, set)) = place.filter(|_| parent.group == GATEWAY_API) else {
+            let position = parents.get(&(&*parent.kind, Name::new(namespace, &*parent.name)));
+            let Some(&(position, set)) = position.filter(|_| parent.group == GATEWAY_API) else {
                 continue;
             };
             attachments.push(Attachment {
                 parent: parent.clone(),
-                gateway: place,
-                listeners: listeners(route, parent, (place, &gateways[place], set), objects, &hosts),
+                gateway: position,
+                select_listeners: select_listeners(route, parent, (position, &gateways[position], set), objects, &hosts),
             });
         }
-        hosts.note(route, &attachments, gateways);
+        hosts.record(route, &attachments, gateways);
         attachments
     };
     routes.iter().map(&mut attach).collect()
 }
 
 /// The listeners of `gateway`, or of its `set`, that take `route`. Each step leaves some of those that are left.
-fn listeners(
+fn select_listeners(
     route: &Route<'_>,
     parent: &ParentRef,
-    (place, gateway, set): (usize, &Gateway<'_>, Option<usize>),
+    (position, gateway, set): (usize, &Gateway<'_>, Option<usize>),
     objects: &Objects,
-    hosts: &Hosts,
+    hosts: &HostClaims,
 ) -> Result<Vec<usize>, Problem> {
     let kind = route.kind.resource().kind;
     let (_, name) = gateway.owner(set);
     let namespace = &route.name.namespace;
-    let mut left: Vec<(usize, &Listener)> = gateway.listeners_of(set).collect();
+    let mut remaining: Vec<(usize, &Listener)> = gateway.listeners_of(set).collect();
     let section = parent.section_name.as_ref();
-    left.retain(|(_, listener)| {
+    remaining.retain(|(_, listener)| {
         section.is_none_or(|section| *section == listener.name)
             && parent.port.is_none_or(|port| port == listener.port)
     });
-    some(&left, "NoMatchingParent", || {
+    require_any(&remaining, "NoMatchingParent", || {
         format!(
             "{} `{name}` has no listener that matches the sectionName and port",
             parent.kind
         )
     })?;
-    left.retain(|(_, listener)| {
-        listener.kinds.contains(&route.kind) && listener.namespaces.include(namespace, name, objects)
+    remaining.retain(|(_, listener)| {
+        listener.route_kinds.contains(&route.kind) && listener.namespaces.allows(namespace, name, objects)
     });
-    some(&left, "NotAllowedByListeners", || {
+    require_any(&remaining, "NotAllowedByListeners", || {
         format!("no listener allows {kind} resources from namespace `{namespace}`")
     })?;
-    left.retain(|(_, listener)| !shared(route, listener).is_empty());
-    some(&left, "NoMatchingListenerHostname", || {
+    remaining.retain(|(_, listener)| !common_hosts(route, listener).is_empty());
+    require_any(&remaining, "NoMatchingListenerHostname", || {
         "no listener hostname matches the route's hostnames".to_owned()
     })?;
-    left.retain(|(index, listener)| !hosts.are_taken(route.kind, (place, *index), &shared(route, listener)));
-    some(&left, "HostnameConflict", || {
+    remaining.retain(|(index, listener)| !hosts.conflicts(route.kind, (position, *index), &common_hosts(route, listener)));
+    require_any(&remaining, "HostnameConflict", || {
         format!("the hostnames of this {kind} conflict with an older route of a different kind")
     })?;
-    Ok(left.into_iter().map(|(index, _)| index).collect())
+    Ok(remaining.into_iter().map(|(index, _)| index).collect())
 }
 
-fn some<T>(left: &[T], reason: &'static str, message: impl Fn() -> String) -> Result<(), Problem> {
-    match left {
+fn require_any<T>(remaining: &[T], reason: &'static str, message: impl Fn() -> String) -> Result<(), Problem> {
+    match remaining {
         [] => Err(Problem::new(reason, message())),
         _ => Ok(()),
     }
 }
 
 /// The hosts that a route and a listener are both for.
-fn shared(route: &Route<'_>, listener: &Listener) -> Vec<Hostname> {
+fn common_hosts(route: &Route<'_>, listener: &Listener) -> Vec<Hostname> {
     let hosts = route.hostnames.iter();
-    let shared = hosts.filter_map(|host| host.shared(&listener.hostname));
+    let shared = hosts.filter_map(|host| host.intersection(&listener.hostname));
     shared.cloned().collect()
 }
 
 /// The hosts of each listener, by the kind of the routes that have them: of an `HTTPRoute` and a `GRPCRoute` for one host, only
 /// the older is accepted.
 #[derive(Default)]
-struct Hosts(BTreeMap<(ListenerPlace, Kind), BTreeSet<Hostname>>);
+struct HostClaims(BTreeMap<(ListenerId, Kind), BTreeSet<Hostname>>);
 
-impl Hosts {
-    fn note(&mut self, route: &Route<'_>, attachments: &[Attachment], gateways: &[Gateway<'_>]) {
+impl HostClaims {
+    fn record(&mut self, route: &Route<'_>, attachments: &[Attachment], gateways: &[Gateway<'_>]) {
         for attachment in attachments {
-            for index in attachment.listeners.iter().flatten() {
+            for index in attachment.select_listeners.iter().flatten() {
                 let listener = &gateways[attachment.gateway].listeners[*index];
                 let hosts = self.0.entry(((attachment.gateway, *index), route.kind));
-                hosts.or_default().extend(shared(route, listener));
+                hosts.or_default().extend(common_hosts(route, listener));
             }
         }
     }
 
-    fn are_taken(&self, kind: Kind, place: ListenerPlace, wanted: &[Hostname]) -> bool {
+    fn conflicts(&self, kind: Kind, listener: ListenerId, wanted: &[Hostname]) -> bool {
         let others = self
             .0
-            .range((place, Kind::GatewayClass)..=(place, Kind::Namespace));
+            .range((listener, Kind::GatewayClass)..=(listener, Kind::Namespace));
         let mut others = others
             .filter(|((_, other), _)| *other != kind)
             .flat_map(|(_, hosts)| hosts);
-        others.any(|taken| wanted.iter().any(|host| host.shared(taken).is_some()))
+        others.any(|taken| wanted.iter().any(|host| host.intersection(taken).is_some()))
     }
 }
 
 /// How many accepted routes each listener of the `gateway` at this place has.
-pub(crate) fn counts(
-    place: usize,
+pub(crate) fn route_counts(
+    position: usize,
     gateway: &Gateway<'_>,
     routes: &[Route<'_>],
     attachments: &[Vec<Attachment>],
 ) -> Vec<usize> {
     let mut counts = vec![0; gateway.listeners.len()];
     for (route, attachments) in routes.iter().zip(attachments) {
-        if route.refused().is_some() {
+        if route.rejection().is_some() {
             continue;
         }
-        let listeners = listeners_at(attachments, place);
+        let listeners = attached_listeners(attachments, position);
         for listener in listeners {
             counts[listener] += 1;
         }
@@ -153,8 +153,8 @@ pub(crate) fn counts(
 }
 
 /// Returns the listeners of the Gateway with the index `gateway` that accept a route with these `attachments`.
-pub(crate) fn listeners_at(attachments: &[Attachment], gateway: usize) -> BTreeSet<usize> {
+pub(crate) fn attached_listeners(attachments: &[Attachment], gateway: usize) -> BTreeSet<usize> {
     let here = attachments.iter().filter(|one| one.gateway == gateway);
-    let listeners = here.flat_map(|one| one.listeners.iter().flatten());
+    let listeners = here.flat_map(|one| one.select_listeners.iter().flatten());
     listeners.copied().collect()
 }

@@ -6,13 +6,13 @@ use humantime::parse_duration;
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::backend::{DEFAULT_TIMEOUT, timeout};
+use crate::backend::{DEFAULT_TIMEOUT, timeout_item};
 use crate::document::put_unless_empty;
 use crate::resources::spec::route::{
     Cors, HeaderModifier, Mirror, NamedValue, PathModifier, Redirect, Timeouts, UrlRewrite,
 };
 use crate::resources::{Problem, unsupported};
-use crate::route_model::{RedirectTo, origin_match};
+use crate::route_model::{RedirectAction, cors_origin_match};
 
 /// The changes of `modifier`. No field may be in two of them in the configuration: to remove one and then give it a value is
 /// to set it, and to set it and then add a value is to set both.
@@ -39,8 +39,8 @@ pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item
         }
     }
     add.retain(|key, (_, value)| match set.get_mut(key) {
-        Some((_, former)) => {
-            *former = format!("{former}, {value}");
+        Some((_, previous)) => {
+            *previous = format!("{previous}, {value}");
             false
         }
         None => true,
@@ -57,7 +57,7 @@ pub(crate) fn header_changes(modifier: &HeaderModifier, origin: &Origin) -> Item
     item
 }
 
-pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectTo, Problem> {
+pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectAction, Problem> {
     let mut item = Item::section(origin);
     let status = spec.status_code.map(|status| status.to_string());
     let port = spec.port.map(|port| port.to_string());
@@ -72,11 +72,11 @@ pub(crate) fn redirect(spec: &Redirect, origin: &Origin) -> Result<RedirectTo, P
         }
     }
     if let Some(path) = &spec.path {
-        path_change(path, &mut item)?;
+        put_path(path, &mut item)?;
     }
-    Ok(RedirectTo {
+    Ok(RedirectAction {
         item,
-        has_listeners_port: port.is_none() && spec.scheme.is_none(),
+        uses_listener_port: port.is_none() && spec.scheme.is_none(),
     })
 }
 
@@ -86,12 +86,12 @@ pub(crate) fn rewrite(spec: &UrlRewrite, origin: &Origin) -> Result<Item, Proble
         item.set("host", host);
     }
     if let Some(path) = &spec.path {
-        path_change(path, &mut item)?;
+        put_path(path, &mut item)?;
     }
     Ok(item)
 }
 
-fn path_change(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
+fn put_path(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
     let rooted = |path: &str| if path.is_empty() { "/" } else { path }.to_owned();
     match path.r#type.as_str() {
         "ReplaceFullPath" => item.set("path", rooted(&path.replace_full_path)),
@@ -106,7 +106,7 @@ fn path_change(path: &PathModifier, item: &mut Item) -> Result<(), Problem> {
 }
 
 /// The share of requests that are copied, as the configuration has it: in thousandths at the finest.
-pub(crate) fn share(mirror: &Mirror) -> Result<String, Problem> {
+pub(crate) fn mirror_fraction(mirror: &Mirror) -> Result<String, Problem> {
     let (part, whole) = match (&mirror.fraction, mirror.percent) {
         (Some(fraction), _) => (fraction.numerator, fraction.denominator.unwrap_or(100)),
         (None, percent) => (percent.unwrap_or(100), 100),
@@ -125,7 +125,7 @@ pub(crate) fn cors(spec: &Cors, origin: &Origin) -> Item {
     if is_any(&spec.allow_origins) && !spec.allow_credentials {
         item.put("origins", Item::texts(origin, ["*"]));
     } else {
-        let origins = spec.allow_origins.iter().map(|text| origin_match(text, origin));
+        let origins = spec.allow_origins.iter().map(|text| cors_origin_match(text, origin));
         item.put("origins", Item::list(origin, origins));
     }
     // What browsers send without asking is always allowed (Fetch standard, CORS-safelisted method).
@@ -160,6 +160,6 @@ pub(crate) fn timeouts(spec: &Timeouts, origin: &Origin) -> Result<Vec<(&'static
     ];
     Ok(keys
         .into_iter()
-        .filter_map(|(key, time)| Some((key, timeout(time?, origin))))
+        .filter_map(|(key, time)| Some((key, timeout_item(time?, origin))))
         .collect())
 }

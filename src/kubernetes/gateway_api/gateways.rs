@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::listener_sets::{self, ListenerSet};
-use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_overlaps, tell_apart};
+use super::listeners::{Listener, Namespaces, Protocol, listeners, mark_overlaps, mark_conflicts};
 use crate::options::Options;
 use crate::resources::spec::gateway::{GatewayClassSpec, GatewaySpec};
 use crate::resources::{Certificate, Keychain, Kind, Name, Object, Objects, Problem};
@@ -29,8 +29,8 @@ pub(crate) fn classes<'o>(
     options: &Options,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, GatewayClassSpec>> {
-    let mut classes = objects.all::<GatewayClassSpec>(Kind::GatewayClass, notes);
-    classes.retain(|class| options.controllers().any(|own| own == class.spec.controller_name));
+    let mut classes = objects.parse_all::<GatewayClassSpec>(Kind::GatewayClass, notes);
+    classes.retain(|class| options.controllers().any(|controller| controller == class.spec.controller_name));
     classes
 }
 
@@ -42,10 +42,10 @@ pub(crate) fn read<'o>(
 ) -> Vec<Gateway<'o>> {
     let usable = classes.iter().filter(|class| class.spec.parameters_ref.is_none());
     let usable: BTreeSet<_> = usable.map(|class| class.name.name.as_str()).collect();
-    let mut gateways = keychain.objects.all::<GatewaySpec>(Kind::Gateway, notes);
+    let mut gateways = keychain.objects.parse_all::<GatewaySpec>(Kind::Gateway, notes);
     // If listeners or ports run out, the older Gateways keep theirs.
     gateways.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
-    let own = gateways
+    let managed = gateways
         .into_iter()
         .filter(|object| usable.contains(object.spec.gateway_class_name.as_str()));
     let controller = |name: &str| {
@@ -53,15 +53,15 @@ pub(crate) fn read<'o>(
         class.map_or_else(String::new, |class| class.spec.controller_name.clone())
     };
     let mut sets = listener_sets::by_parent(keychain.objects, notes);
-    own.map(|object| {
+    managed.map(|object| {
         let owner = (Kind::Gateway, object.name);
         let mut listeners = listeners(&object.spec.listeners, owner, &object, keychain, notes);
-        tell_apart(&mut listeners);
+        mark_conflicts(&mut listeners);
         let reference = object.spec.tls.backend.client_certificate_ref.as_ref();
         let from = (Kind::Gateway, &*object.name.namespace);
         let sets = sets.remove(object.name).unwrap_or_default();
         let mut gateway = Gateway {
-            problem: problem(&object.spec),
+            problem: spec_problem(&object.spec),
             controller: controller(&object.spec.gateway_class_name),
             client_certificate: reference
                 .map(|reference| keychain.certificate_for(reference, from, "InvalidClientCertificateRef")),
@@ -77,7 +77,7 @@ pub(crate) fn read<'o>(
 }
 
 /// What of a Gateway nothing can be made of.
-fn problem(spec: &GatewaySpec) -> Option<Problem> {
+fn spec_problem(spec: &GatewaySpec) -> Option<Problem> {
     if spec.infrastructure.parameters_ref.is_some() {
         let message = "Gateway parameters are not supported; remove `infrastructure.parametersRef`";
         return Some(Problem::new("InvalidParameters", message));
@@ -93,7 +93,7 @@ fn problem(spec: &GatewaySpec) -> Option<Problem> {
 
 impl<'o> Gateway<'o> {
     /// The one that all Ingresses share, with their `certificates`.
-    pub(crate) fn of_ingresses(
+    pub(crate) fn for_ingresses(
         name: &'o Name,
         certificates: Vec<Certificate>,
         has_passthrough: bool,
@@ -102,7 +102,7 @@ impl<'o> Gateway<'o> {
             name: name.to_owned(),
             port,
             protocol: Some(protocol),
-            kinds: vec![Kind::Ingress],
+            route_kinds: vec![Kind::Ingress],
             certificates,
             namespaces: Namespaces::All,
             ..Listener::default()
@@ -141,4 +141,4 @@ impl<'o> Gateway<'o> {
 }
 
 /// The name of the Gateway that all Ingresses share. It is not a valid object name.
-pub(crate) const INGRESSES: &str = "ingress_";
+pub(crate) const INGRESS_GATEWAY: &str = "ingress_";

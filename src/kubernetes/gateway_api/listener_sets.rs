@@ -10,7 +10,7 @@ use weir_config::maxima;
 use super::gateways::Gateway;
 use super::listeners::{Listener, Namespaces, listeners};
 use crate::resources::spec::gateway::{GatewaySpec, ListenerSetSpec};
-use crate::resources::{GATEWAY_API, Keychain, Kind, Name, Object, Objects, Part, Problem};
+use crate::resources::{GATEWAY_API, Keychain, Kind, Name, Object, Objects, Lenient, Problem};
 
 /// The most listeners of a Gateway, including those of its sets. Comparing their hostnames takes quadratic time.
 const LISTENERS_MAX: usize = 1_000;
@@ -20,16 +20,16 @@ const LISTENERS_MAX: usize = 1_000;
 pub(crate) struct ListenerSet<'o> {
     pub(crate) object: Object<'o, ListenerSetSpec>,
     /// Why none of its listeners was added to the Gateway.
-    pub(crate) refused: Option<Problem>,
+    pub(crate) rejection: Option<Problem>,
 }
 
 /// All sets by the name of their parent, in order of precedence.
-pub(crate) type ByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
+pub(crate) type SetsByParent<'o> = BTreeMap<Name, Vec<Object<'o, ListenerSetSpec>>>;
 
-pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> ByParent<'o> {
-    let mut sets = objects.all::<ListenerSetSpec>(Kind::ListenerSet, notes);
+pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> SetsByParent<'o> {
+    let mut sets = objects.parse_all::<ListenerSetSpec>(Kind::ListenerSet, notes);
     sets.sort_by_cached_key(|set| (set.metadata.creation_timestamp.clone(), set.name.to_string()));
-    let mut by_parent = ByParent::new();
+    let mut by_parent = SetsByParent::new();
     for set in sets {
         let parent = &set.spec.parent_ref;
         if matches!(&*parent.group, "" | GATEWAY_API)
@@ -46,7 +46,7 @@ pub(crate) fn by_parent<'o>(objects: &'o Objects, notes: &mut Vec<String>) -> By
 pub(crate) fn is_allowed(gateway: &Object<'_, GatewaySpec>, namespace: &str, objects: &Objects) -> bool {
     let allowed = gateway.spec.allowed_listeners.as_ref();
     allowed.is_some_and(|allowed| {
-        Namespaces::read(&allowed.namespaces, "None").include(namespace, gateway.name, objects)
+        Namespaces::read(&allowed.namespaces, "None").allows(namespace, gateway.name, objects)
     })
 }
 
@@ -58,8 +58,8 @@ pub(crate) fn attach<'o>(
     notes: &mut Vec<String>,
 ) {
     for object in sets {
-        let refused = refusal(gateway, &object, keychain.objects);
-        if refused.is_none() {
+        let rejection = check_parent(gateway, &object, keychain.objects);
+        if rejection.is_none() {
             let owner = (Kind::ListenerSet, object.name);
             for mut listener in listeners(&object.spec.listeners, owner, &gateway.object, keychain, notes) {
                 listener.set = Some(gateway.sets.len());
@@ -69,16 +69,16 @@ pub(crate) fn attach<'o>(
                         "a Gateway port supports at most {} certificates",
                         maxima::CERTIFICATES
                     );
-                    listener.refused = Some(Problem::new("TooManyListeners", message));
+                    listener.rejection = Some(Problem::new("TooManyListeners", message));
                 }
                 gateway.listeners.push(listener);
             }
         }
-        gateway.sets.push(ListenerSet { object, refused });
+        gateway.sets.push(ListenerSet { object, rejection });
     }
 }
 
-fn refusal(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &Objects) -> Option<Problem> {
+fn check_parent(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &Objects) -> Option<Problem> {
     let (parent, namespace) = (gateway.object.name, &set.name.namespace);
     if !is_allowed(&gateway.object, namespace, objects) {
         let message =
@@ -100,7 +100,7 @@ fn refusal(gateway: &Gateway<'_>, set: &Object<'_, ListenerSetSpec>, objects: &O
 /// The conflict of `listener`, a part of `set`, with the `earlier` listeners. The message does not name other tenants' objects.
 fn conflict(listener: &Listener, set: &ListenerSetSpec, earlier: &[Listener]) -> Option<Problem> {
     let port = listener.port;
-    let mut specs = set.listeners.iter().filter_map(Part::known);
+    let mut specs = set.listeners.iter().filter_map(Lenient::valid);
     if specs.any(|spec| spec.name == listener.name && spec.protocol == "UDP") {
         return None;
     }

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::resources::spec::gateway::{self, ClientValidation, GatewaySpec, LabelSelector};
 use crate::resources::{
-    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Name, Object, Objects, Part, Problem, origin,
+    Certificate, GATEWAY_API, Hostname, Keychain, Kind, Name, Object, Objects, Lenient, Problem, origin,
     unsupported,
 };
 
 /// The kinds of routes that can be attached.
-const ROUTES: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
+const ROUTE_KINDS: [Kind; 2] = [Kind::HttpRoute, Kind::GrpcRoute];
 
 /// The label that holds the name of a namespace.
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
@@ -25,18 +25,18 @@ pub(crate) struct Listener {
     pub(crate) protocol: Option<Protocol>,
     pub(crate) hostname: Hostname,
     /// The kinds of routes that it takes.
-    pub(crate) kinds: Vec<Kind>,
+    pub(crate) route_kinds: Vec<Kind>,
     pub(crate) certificates: Vec<Certificate>,
     /// The authorities of clients' certificates, as PEM; clients need none without.
     pub(crate) client_ca: Option<String>,
     /// What keeps it from being accepted.
-    pub(crate) refused: Option<Problem>,
+    pub(crate) rejection: Option<Problem>,
     /// What it refers to in vain.
     pub(crate) unresolved: Option<Problem>,
     /// Another listener that it cannot be told from.
     pub(crate) conflict: Option<Problem>,
     /// Whether a connection made for it may be used for a host of another.
-    pub(crate) overlaps: bool,
+    pub(crate) has_overlap: bool,
     pub(crate) namespaces: Namespaces,
 }
 
@@ -59,7 +59,7 @@ pub(crate) enum Namespaces {
 
 /// Reads the listeners of `owner`, which is `gateway` or one of its `ListenerSet`s.
 pub(crate) fn listeners(
-    specs: &[Part<gateway::Listener>],
+    specs: &[Lenient<gateway::Listener>],
     owner: (Kind, &Name),
     gateway: &Object<'_, GatewaySpec>,
     keychain: Keychain<'_>,
@@ -68,12 +68,12 @@ pub(crate) fn listeners(
     let mut listeners = Vec::new();
     for part in specs {
         match part {
-            Part::Known(spec) => {
+            Lenient::Valid(spec) => {
                 listeners.push(listener(spec, (owner.0, &owner.1.namespace), gateway, keychain));
             }
-            Part::Unknown(why) => {
+            Lenient::Invalid(error) => {
                 let owner = origin(owner.0, owner.1);
-                notes.push(format!("ignoring an invalid listener of {owner}: {why}"));
+                notes.push(format!("ignoring an invalid listener of {owner}: {error}"));
             }
         }
     }
@@ -83,7 +83,7 @@ pub(crate) fn listeners(
 fn listener(
     spec: &gateway::Listener,
     owner: (Kind, &str),
-    of: &Object<'_, GatewaySpec>,
+    parent: &Object<'_, GatewaySpec>,
     keychain: Keychain<'_>,
 ) -> Listener {
     let protocol = match spec.protocol.as_str() {
@@ -93,15 +93,15 @@ fn listener(
     };
     let hostname = match spec.hostname.as_str() {
         "" => Some(Hostname::Any),
-        text => Hostname::read(text),
+        text => Hostname::parse(text),
     };
-    let mut refused = None;
+    let mut rejection = None;
     if protocol.is_none() {
         let message = format!("protocol {} is not supported; use HTTP or HTTPS", spec.protocol);
-        refused = Some(Problem::new("UnsupportedProtocol", message));
+        rejection = Some(Problem::new("UnsupportedProtocol", message));
     } else if hostname.is_none() {
         let message = format!("invalid hostname `{}`", spec.hostname);
-        refused = Some(unsupported(message));
+        rejection = Some(unsupported(message));
     }
     let (kinds, mut unresolved) = kinds(&spec.allowed_routes.kinds, protocol);
     let mut listener = Listener {
@@ -109,22 +109,22 @@ fn listener(
         port: spec.port,
         protocol,
         hostname: hostname.unwrap_or_default(),
-        kinds,
-        refused,
+        route_kinds: kinds,
+        rejection,
         namespaces: Namespaces::read(&spec.allowed_routes.namespaces, "Same"),
         ..Listener::default()
     };
     if protocol == Some(Protocol::Https) {
-        let namespace = &of.name.namespace;
+        let namespace = &parent.name.namespace;
         listener.certificates = certificates(&spec.tls, owner, keychain, &mut unresolved);
         if spec.tls.mode.as_deref().is_some_and(|mode| mode != "Terminate") {
             let message = "HTTPS listeners require TLS termination; set `tls.mode: Terminate`";
-            listener.refused = Some(unsupported(message));
+            listener.rejection = Some(unsupported(message));
         }
-        if let Some(validation) = validation(&of.spec, spec.port) {
+        if let Some(validation) = client_validation(&parent.spec, spec.port) {
             match client_ca(validation, namespace, keychain, &mut unresolved) {
                 Ok(ca) => listener.client_ca = Some(ca),
-                Err(problem) => listener.refused = Some(problem),
+                Err(problem) => listener.rejection = Some(problem),
             }
         }
     }
@@ -138,14 +138,14 @@ fn kinds(named: &[gateway::GroupKind], protocol: Option<Protocol>) -> (Vec<Kind>
         return (Vec::new(), None);
     }
     if named.is_empty() {
-        return (ROUTES.to_vec(), None);
+        return (ROUTE_KINDS.to_vec(), None);
     }
     let mut kinds = Vec::new();
     let mut problem = None;
     for one in named {
         let group = one.group.as_deref().unwrap_or(GATEWAY_API);
         let is_named = |kind: &Kind| group == GATEWAY_API && kind.resource().kind == one.kind;
-        match ROUTES.into_iter().find(is_named) {
+        match ROUTE_KINDS.into_iter().find(is_named) {
             Some(kind) => kinds.push(kind),
             None => {
                 let message = format!(
@@ -180,14 +180,14 @@ fn certificates(
 }
 
 /// What clients that connect to `port` have to show.
-fn validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
+fn client_validation(spec: &GatewaySpec, port: u16) -> Option<&ClientValidation> {
     let frontend = &spec.tls.frontend;
-    let of_port = frontend.per_port.iter().find(|one| one.port == port);
-    let tls = of_port.map_or(&frontend.default, |one| &one.tls);
+    let per_port = frontend.per_port.iter().find(|one| one.port == port);
+    let tls = per_port.map_or(&frontend.default, |one| &one.tls);
     tls.validation.as_ref()
 }
 
-/// The authorities that `validation` names.
+/// The authorities that `client_validation` names.
 ///
 /// # Errors
 /// What keeps the listener from being accepted: without them it would take everybody, or nobody.
@@ -210,7 +210,7 @@ fn client_ca(
 }
 
 /// Finds listeners of one port that no request could be told to be for.
-pub(super) fn tell_apart(listeners: &mut [Listener]) {
+pub(super) fn mark_conflicts(listeners: &mut [Listener]) {
     let mut protocols = BTreeMap::<_, BTreeSet<_>>::new();
     let mut same = BTreeMap::<_, usize>::new();
     for listener in listeners.iter() {
@@ -240,24 +240,24 @@ pub(super) fn mark_overlaps(listeners: &mut [Listener]) {
     for index in 0..listeners.len() {
         let listener = &listeners[index];
         let mut others = listeners.iter().enumerate().filter(|(other, _)| *other != index);
-        listeners[index].overlaps = is_secure(listener)
+        listeners[index].has_overlap = is_secure(listener)
             && others.any(|(_, other)| {
                 is_secure(other)
                     && other.port == listener.port
-                    && other.hostname.shared(&listener.hostname).is_some()
+                    && other.hostname.intersection(&listener.hostname).is_some()
             });
     }
 }
 
 impl Listener {
     pub(crate) fn is_accepted(&self) -> bool {
-        self.refused.is_none() && self.conflict.is_none()
+        self.rejection.is_none() && self.conflict.is_none()
     }
 
     /// Whether Weir serves it.
     pub(crate) fn is_programmed(&self) -> bool {
         let has_certificate = self.protocol != Some(Protocol::Https) || !self.certificates.is_empty();
-        self.is_accepted() && has_certificate && !self.kinds.is_empty()
+        self.is_accepted() && has_certificate && !self.route_kinds.is_empty()
     }
 }
 
@@ -271,7 +271,7 @@ fn labels(namespace: &str, objects: &Objects) -> BTreeMap<String, String> {
 
 impl Namespaces {
     /// Whether objects in `namespace` may attach to `owner`.
-    pub(crate) fn include(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
+    pub(crate) fn allows(&self, namespace: &str, owner: &Name, objects: &Objects) -> bool {
         match self {
             Self::All => true,
             Self::Same => owner.namespace == namespace,

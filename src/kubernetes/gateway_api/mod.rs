@@ -26,10 +26,10 @@ pub(crate) mod services;
 pub(crate) mod tenancy;
 mod tls_policy_status;
 
-pub(crate) use attachment::{Attachment, listeners_at};
+pub(crate) use attachment::{Attachment, attached_listeners};
 pub(crate) use gateway_status::{class_status, gateway_statuses};
-pub(crate) use gateways::{Gateway, INGRESSES};
+pub(crate) use gateways::{Gateway, INGRESS_GATEWAY};
 pub(crate) use listeners::Listener;
 pub(crate) use route_status::route_status;
-pub(crate) use services::{Entrance, NGINX_SETTINGS};
-pub(crate) use tenancy::{Owners, Tenancy};
+pub(crate) use services::{ServiceState, NGINX_SETTINGS};
+pub(crate) use tenancy::{HostOwners, Tenancy};

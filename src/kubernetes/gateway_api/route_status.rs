@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::attachment::Attachment;
 use super::gateways::Gateway;
 use crate::options::Options;
-use crate::report::{Condition, Entry, Status, shared_status};
+use crate::report::{Condition, StatusEntry, Status, shared_status};
 use crate::resources::unsupported;
 use crate::route_model::Route;
 
@@ -17,21 +17,21 @@ pub(crate) fn route_status(
     options: &Options,
 ) -> Option<Status<Value>> {
     let conditions = |attachment: &Attachment| {
-        let refused = attachment.listeners.as_ref().err().or(route.refused());
+        let rejection = attachment.select_listeners.as_ref().err().or(route.rejection());
         let mut conditions = vec![
-            Condition::of("Accepted", refused),
-            Condition::of("ResolvedRefs", route.unresolved.as_ref()),
+            Condition::new("Accepted", rejection),
+            Condition::new("ResolvedRefs", route.unresolved.as_ref()),
         ];
-        conditions.extend(partially_invalid(route).filter(|_| refused.is_none()));
+        conditions.extend(partially_invalid(route).filter(|_| rejection.is_none()));
         conditions
     };
-    let entries = attachments.iter().map(|attachment| Entry {
+    let entries = attachments.iter().map(|attachment| StatusEntry {
         controller: gateways[attachment.gateway].controller.clone(),
         reference: json!(attachment.parent),
         conditions: conditions(attachment),
     });
-    let known = route.status.to_value();
-    shared_status(route.kind, (route.name, &route.metadata), known, entries, options)
+    let current = route.status.to_value();
+    shared_status(route.kind, (route.name, &route.metadata), current, entries, options)
 }
 
 /// That some rules of an accepted route are not followed.
@@ -39,10 +39,10 @@ fn partially_invalid(route: &Route<'_>) -> Option<Condition> {
     let broken = route
         .rules
         .iter()
-        .filter_map(|rule| Some((&rule.label, rule.broken.as_ref()?)));
-    let told: Vec<_> = broken
+        .filter_map(|rule| Some((&rule.label, rule.problem.as_ref()?)));
+    let messages: Vec<_> = broken
         .map(|(label, problem)| format!("Dropped Rule {label}: {}", problem.message))
         .collect();
-    let message = told.join("; ");
-    (!told.is_empty()).then(|| Condition::so("PartiallyInvalid", unsupported(message)))
+    let message = messages.join("; ");
+    (!messages.is_empty()).then(|| Condition::true_with("PartiallyInvalid", unsupported(message)))
 }

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::actions::Context;
-use crate::backend::Backends;
+use super::actions::RuleContext;
+use crate::backend::Resolver;
 use crate::kong;
 use crate::resources::spec::route::{BackendRef, Filter, GrpcRule, HttpRule, RouteSpec, Timeouts};
 use crate::resources::{
-    Hostname, Kind, Object, Objects, Part, Problem, is_alphanumeric_or, origin, unsupported,
+    Hostname, Kind, Object, Objects, Lenient, Problem, is_alphanumeric_or, origin, unsupported,
 };
-use crate::route_model::{Action, Match, Route, Rule, judge_rules};
+use crate::route_model::{Action, Match, Route, Rule, validate_rules};
 
 /// What both kinds of rules have.
 struct RuleParts<'r> {
@@ -23,23 +23,23 @@ struct RuleParts<'r> {
 /// All routes.
 pub(crate) fn read<'o>(
     objects: &'o Objects,
-    backends: Backends<'_>,
+    backends: Resolver<'_>,
     notes: &mut Vec<String>,
 ) -> Vec<Route<'o>> {
     let mut routes = Vec::new();
-    for object in objects.each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
+    for object in objects.parse_each::<RouteSpec<HttpRule>>(Kind::HttpRoute, notes) {
         routes.push(route(Kind::HttpRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
-            matches: rule.matches.iter().map(Match::http).collect(),
+            matches: rule.matches.iter().map(Match::from_http).collect(),
             filters: &rule.filters,
             backends: &rule.backend_refs,
             timeouts: rule.timeouts.clone(),
         }));
     }
-    for object in objects.each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
+    for object in objects.parse_each::<RouteSpec<GrpcRule>>(Kind::GrpcRoute, notes) {
         routes.push(route(Kind::GrpcRoute, object, backends, |rule| RuleParts {
             name: rule.name.as_deref(),
-            matches: rule.matches.iter().map(Match::grpc).collect(),
+            matches: rule.matches.iter().map(Match::from_grpc).collect(),
             filters: &rule.filters,
             backends: &rule.backend_refs,
             // A GRPCRoute has no timeouts. Each call has the deadline of its client, which no default may undercut.
@@ -50,18 +50,18 @@ pub(crate) fn read<'o>(
         }));
     }
     routes.sort_by_cached_key(|route| (route.metadata.creation_timestamp.clone(), route.name, route.kind));
-    judge_rules(&mut routes);
+    validate_rules(&mut routes);
     routes
 }
 
 fn route<'o, R: Default + Clone>(
     kind: Kind,
     object: Object<'o, RouteSpec<R>>,
-    backends: Backends<'_>,
+    backends: Resolver<'_>,
     parts: impl Fn(&R) -> RuleParts<'_>,
 ) -> Route<'o> {
     let origin = origin(kind, object.name);
-    let context = Context {
+    let context = RuleContext {
         kind,
         route: object.name,
         origin: &origin,
@@ -70,20 +70,20 @@ fn route<'o, R: Default + Clone>(
     let written = object
         .spec
         .rules
-        .unwrap_or_else(|| vec![Part::Known(R::default())]);
+        .unwrap_or_else(|| vec![Lenient::Valid(R::default())]);
     let mut unresolved = Vec::new();
     let mut services = BTreeSet::new();
     let mut rules: Vec<Rule> = Vec::with_capacity(written.len());
     for (index, part) in written.iter().enumerate() {
         let mut rule = match part {
-            Part::Known(rule) => {
+            Lenient::Valid(rule) => {
                 let parts = parts(rule);
                 let referred = parts.backends.iter();
                 services.extend(referred.map(|one| one.backend.target(&object.name.namespace)));
                 read_rule(&parts, context, &mut unresolved)
             }
             // Whom it would have been for nobody knows.
-            Part::Unknown(why) => broken(Vec::new(), context, unsupported(why.as_str())),
+            Lenient::Invalid(error) => invalid_rule(Vec::new(), context, unsupported(error.as_str())),
         };
         // A number is no name, or two rules could be called the same.
         let is_name =
@@ -96,7 +96,7 @@ fn route<'o, R: Default + Clone>(
     }
     let hostnames = match &object.spec.hostnames[..] {
         [] => vec![Hostname::Any],
-        named => named.iter().filter_map(|text| Hostname::read(text)).collect(),
+        named => named.iter().filter_map(|text| Hostname::parse(text)).collect(),
     };
     let mut route = Route {
         kind,
@@ -105,20 +105,20 @@ fn route<'o, R: Default + Clone>(
         status: object.status,
         parents: object.spec.parent_refs,
         hostnames,
-        tiers: BTreeMap::new(),
+        host_ranks: BTreeMap::new(),
         rules,
         unresolved: unresolved.into_iter().next(),
         services,
-        notes: Vec::new(),
+        warnings: Vec::new(),
     };
     kong::apply_annotations(&mut route);
     route
 }
 
-fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<Problem>) -> Rule {
+fn read_rule(parts: &RuleParts<'_>, context: RuleContext<'_>, unresolved: &mut Vec<Problem>) -> Rule {
     let mut matches = match &parts.matches {
         Ok(matches) => matches.clone(),
-        Err(problem) => return broken(Vec::new(), context, problem.clone()),
+        Err(problem) => return invalid_rule(Vec::new(), context, problem.clone()),
     };
     if matches.is_empty() {
         matches.push(Match::default());
@@ -132,13 +132,13 @@ fn read_rule(parts: &RuleParts<'_>, context: Context<'_>, unresolved: &mut Vec<P
     );
     match action {
         Ok(action) => Rule::new(parts.name.unwrap_or_default().to_owned(), matches, action),
-        Err(problem) => broken(matches, context, problem),
+        Err(problem) => invalid_rule(matches, context, problem),
     }
 }
 
-fn broken(matches: Vec<Match>, context: Context<'_>, problem: Problem) -> Rule {
+fn invalid_rule(matches: Vec<Match>, context: RuleContext<'_>, problem: Problem) -> Rule {
     Rule {
-        broken: Some(problem),
-        ..Rule::new(String::new(), matches, Action::failing(context.failure()))
+        problem: Some(problem),
+        ..Rule::new(String::new(), matches, Action::error(context.error_status()))
     }
 }

@@ -10,22 +10,22 @@ use crate::route_model::Route;
 
 /// The operator's rules for hosts with objects of several namespaces.
 pub(crate) struct Tenancy {
-    shared: Vec<Hostname>,
+    shared_hosts: Vec<Hostname>,
     pub(crate) is_exclusive: bool,
 }
 
 impl Tenancy {
     pub(crate) fn new(options: &Options) -> Self {
-        let read = |text: &String| Hostname::read(text).or((text == "*").then_some(Hostname::Any));
+        let read = |text: &String| Hostname::parse(text).or((text == "*").then_some(Hostname::Any));
         Self {
-            shared: options.shared_hosts.iter().filter_map(read).collect(),
+            shared_hosts: options.shared_hosts.iter().filter_map(read).collect(),
             is_exclusive: options.has_exclusive_hosts,
         }
     }
 
     /// The tenant of `namespace` on `host`: itself, or on a shared host the empty name that all namespaces have in common.
     pub(crate) fn tenant<'n>(&self, host: &Hostname, namespace: &'n str) -> &'n str {
-        if self.shared.iter().any(|shared| shared.covers(host)) {
+        if self.shared_hosts.iter().any(|shared| shared.covers(host)) {
             ""
         } else {
             namespace
@@ -34,20 +34,20 @@ impl Tenancy {
 
     /// The same for the host of an Ingress rule.
     pub(crate) fn tenant_by_name<'n>(&self, host: &str, namespace: &'n str) -> &'n str {
-        if self.shared.is_empty() {
+        if self.shared_hosts.is_empty() {
             return namespace;
         }
-        self.tenant(&Hostname::read(host).unwrap_or(Hostname::Any), namespace)
+        self.tenant(&Hostname::parse(host).unwrap_or(Hostname::Any), namespace)
     }
 }
 
 /// The tenant that first claimed each host.
 #[derive(Default)]
-pub(crate) struct Owners<'n>(BTreeMap<Hostname, &'n str>);
+pub(crate) struct HostOwners<'n>(BTreeMap<Hostname, &'n str>);
 
-impl<'n> Owners<'n> {
+impl<'n> HostOwners<'n> {
     /// The other tenant that has `host`, or the nearest wildcard above it.
-    pub(crate) fn rival(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
+    pub(crate) fn other_owner(&self, host: &Hostname, tenant: &str) -> Option<&'n str> {
         let wildcards = host.wildcards();
         let owner = std::iter::once(host)
             .chain(&wildcards)
@@ -58,7 +58,7 @@ impl<'n> Owners<'n> {
     }
 
     pub(crate) fn claim(&mut self, host: Hostname, tenant: &'n str) {
-        if self.rival(&host, tenant).is_none() {
+        if self.other_owner(&host, tenant).is_none() {
             self.0.entry(host).or_insert(tenant);
         }
     }
@@ -71,7 +71,7 @@ pub(crate) fn reserve_hosts(
     options: &Options,
 ) {
     let tenancy = Tenancy::new(options);
-    let mut owners: Vec<_> = gateways.iter().map(|_| Owners::default()).collect();
+    let mut owners: Vec<_> = gateways.iter().map(|_| HostOwners::default()).collect();
     let mut by_age: Vec<_> = routes.iter_mut().zip(attachments).collect();
     by_age.sort_by_cached_key(|(route, _)| (route.metadata.creation_timestamp.clone(), route.name));
     for (route, attachments) in by_age {
@@ -79,18 +79,18 @@ pub(crate) fn reserve_hosts(
         for written in std::mem::take(&mut route.hostnames) {
             let mut hosts = Vec::new();
             for attachment in attachments {
-                let listeners = attachment.listeners.iter().flatten();
+                let listeners = attachment.select_listeners.iter().flatten();
                 let listeners = listeners.map(|index| &gateways[attachment.gateway].listeners[*index]);
-                let served = listeners.filter_map(|listener| written.shared(&listener.hostname));
+                let served = listeners.filter_map(|listener| written.intersection(&listener.hostname));
                 hosts.extend(
                     served.map(|host| (attachment.gateway, host.clone(), tenancy.tenant(host, namespace))),
                 );
             }
-            let rival = hosts
+            let conflict = hosts
                 .iter()
-                .find_map(|(gateway, host, tenant)| Some((host, owners[*gateway].rival(host, tenant)?)));
-            if let Some((host, owner)) = rival {
-                route.notes.push(format!(
+                .find_map(|(gateway, host, tenant)| Some((host, owners[*gateway].other_owner(host, tenant)?)));
+            if let Some((host, owner)) = conflict {
+                route.warnings.push(format!(
                     "host `{host}` is not served, because `kubernetes.exclusive_hosts` reserves it for namespace `{owner}`"
                 ));
                 continue;

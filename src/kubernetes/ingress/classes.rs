@@ -7,7 +7,7 @@ use crate::resources::spec::ingress::IngressClassSpec;
 use crate::resources::{Kind, Objects};
 
 /// The default class and the controller name of each replaceable controller. The class name applies even without an IngressClass.
-pub(crate) const OTHERS: [(&str, &str); 2] = [
+pub(crate) const REPLACEABLE: [(&str, &str); 2] = [
     ("kong", "ingress-controllers.konghq.com/kong"),
     ("nginx", "k8s.io/ingress-nginx"),
 ];
@@ -24,7 +24,7 @@ pub(super) struct Classes {
 
 impl Classes {
     pub(super) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
-        let others = OTHERS
+        let others = REPLACEABLE
             .into_iter()
             .filter(|(name, _)| options.take_over.contains(*name));
         let others: Vec<_> = others.collect();
@@ -37,11 +37,11 @@ impl Classes {
             .chain([("weir", &*options.controller)])
             .collect();
         let mut default = None;
-        for class in objects.all::<IngressClassSpec>(Kind::IngressClass, notes) {
-            let own = known
+        for class in objects.parse_all::<IngressClassSpec>(Kind::IngressClass, notes) {
+            let adopted = known
                 .iter()
                 .find(|(_, controller)| *controller == class.spec.controller);
-            match own {
+            match adopted {
                 Some((name, _)) => {
                     by_name.insert(class.name.name.clone(), name);
                     let is_default = class.metadata.annotations.get(IS_DEFAULT);

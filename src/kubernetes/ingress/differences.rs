@@ -3,26 +3,26 @@
 
 use super::NGINX_PREFIX;
 use super::resource::Ingress;
-use super::routes::{PathOf, has_too_many_spellings};
+use super::routes::{PathEntry, has_too_many_encodings};
 use crate::options::Options;
-use Scope::{All, Paths};
+use AppliesTo::{All, Paths};
 
 struct Difference {
-    scope: Scope,
+    scope: AppliesTo,
     text: &'static str,
 }
 
-enum Scope {
+enum AppliesTo {
     /// Every Ingress of ingress-nginx, or the object does not show which ones.
     All,
     /// The Ingresses with a path that passes this test, and their description for the manual.
     Paths(
         #[cfg_attr(not(test), expect(dead_code, reason = "only the manual has it"))] &'static str,
-        fn(&Ingress<'_>, &PathOf<'_>, &Options) -> bool,
+        fn(&Ingress<'_>, &PathEntry<'_>, &Options) -> bool,
     ),
 }
 
-const fn row(scope: Scope, text: &'static str) -> Difference {
+const fn row(scope: AppliesTo, text: &'static str) -> Difference {
     Difference { scope, text }
 }
 
@@ -38,23 +38,23 @@ const TABLE: &[Difference] = &[
 
     row(Paths("A host without `tls`", lacks_certificate),
         "HTTPS gets no self-signed fallback certificate, and port 443 is closed if no host has a certificate; set `kubernetes.default_certificate`"),
-    row(Paths("A redirect to HTTPS", |ingress, of, _| redirects(ingress, of) && !has(ingress, "preserve-trailing-slash")),
+    row(Paths("A redirect to HTTPS", |ingress, of, _| redirects(ingress, of) && !has_flag(ingress, "preserve-trailing-slash")),
         "redirects to HTTPS keep a trailing slash"),
-    row(Paths("HSTS", |ingress, of, options| ingress.ways.hsts.is_some() && !of.host.has_tls && options.default_certificate.is_some()),
+    row(Paths("HSTS", |ingress, of, options| ingress.options.hsts.is_some() && !of.host.has_tls && options.default_certificate.is_some()),
         "hosts without `tls` get no HSTS header"),
-    row(Paths("`enable-cors`", |ingress, _, _| ingress.ways.always.iter().any(|(key, _)| *key == "cors")),
+    row(Paths("`enable-cors`", |ingress, _, _| ingress.options.common_settings.iter().any(|(key, _)| *key == "cors")),
         "CORS preflights get 200 instead of 204, other `OPTIONS` requests reach the backend, and only preflights list the allowed methods and headers"),
-    row(Paths("`auth-url`", |ingress, _, _| ingress.ways.auth.is_some()),
+    row(Paths("`auth-url`", |ingress, _, _| ingress.options.auth.is_some()),
         "a failing authentication service causes 503 instead of 500, its timeout is five seconds, and its redirects reach the client"),
-    row(Paths("`auth-signin`", |ingress, _, _| ingress.ways.auth.as_ref().is_some_and(|auth| auth.settings.get("sign_in").is_some())),
+    row(Paths("`auth-signin`", |ingress, _, _| ingress.options.auth.as_ref().is_some_and(|auth| auth.settings.get("sign_in").is_some())),
         "redirects to the sign-in page have the host's HSTS header, and `$request_uri` in their URL is percent-encoded"),
-    row(Paths("Authentication on a host without the path `/`", |ingress, of, _| of.backend.is_none() && ingress.ways.authenticates()),
+    row(Paths("Authentication on a host without the path `/`", |ingress, of, _| of.backend.is_none() && ingress.options.authenticates()),
         "requests that match no path get 404 without authentication"),
-    row(Paths("`limit-*`", |ingress, _, _| !ingress.ways.limits.is_empty()),
+    row(Paths("`limit-*`", |ingress, _, _| !ingress.options.limits.is_empty()),
         "limits hold for the whole cluster instead of each controller pod, and return 429 instead of 503"),
-    row(Paths("`affinity`", |ingress, _, _| ingress.ways.cookie.is_some()),
+    row(Paths("`affinity`", |ingress, _, _| ingress.options.cookie.is_some()),
         "existing sessions can change pods once, at the move"),
-    row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.ways.target_for(path)).is_some_and(|target| target.contains('$'))),
+    row(Paths("`rewrite-target` with groups", |ingress, of, _| of.path.and_then(|path| ingress.options.target_for(path)).is_some_and(|target| target.contains('$'))),
         "rewritten paths keep the client's percent-encoding and repeated slashes; nginx normalizes them"),
     row(Paths("A regex with `\\b` or `\\B`", |_, of, _| of.host.has_patterns && of.path.is_some_and(|one| one.path.contains(r"\b") || one.path.contains(r"\B"))),
         "a percent-encoded character before a word boundary counts as a word character, so `.*\\badmin` does not match `%20admin`; a protected path ignores such boundaries instead, and also matches `sysadmin`"),
@@ -62,19 +62,19 @@ const TABLE: &[Difference] = &[
         "`.` also matches an encoded line feed (`%0A`)"),
     row(Paths("A path with `%`", |_, of, _| of.path.is_some_and(|one| one.path.contains('%'))),
         "`/a%20b` matches the request `/a%20b`; nginx matches only `/a%2520b`, which a protected path also covers"),
-    row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_spellings(&one.path))),
+    row(Paths("A literal path with more than three reserved characters", |_, of, _| !of.host.has_patterns && of.path.is_some_and(|one| has_too_many_encodings(&one.path))),
         "percent-encoded reserved characters, such as `%40` for `@`, do not match the path; if it is protected, they get 400"),
 ];
 
-fn lacks_certificate(ingress: &Ingress<'_>, of: &PathOf<'_>, options: &Options) -> bool {
-    !of.host.has_tls && options.default_certificate.is_none() && !ingress.passes_through(of)
+fn lacks_certificate(ingress: &Ingress<'_>, path: &PathEntry<'_>, options: &Options) -> bool {
+    !path.host.has_tls && options.default_certificate.is_none() && !ingress.is_passthrough(path)
 }
 
-fn redirects(ingress: &Ingress<'_>, of: &PathOf<'_>) -> bool {
-    ingress.ways.https_status.is_some() && (ingress.ways.is_https_forced || of.host.has_tls)
+fn redirects(ingress: &Ingress<'_>, path: &PathEntry<'_>) -> bool {
+    ingress.options.https_status.is_some() && (ingress.options.is_https_forced || path.host.has_tls)
 }
 
-fn has(ingress: &Ingress<'_>, flag: &str) -> bool {
+fn has_flag(ingress: &Ingress<'_>, flag: &str) -> bool {
     let annotations = &ingress.object.metadata.annotations;
     annotations
         .get(&format!("{NGINX_PREFIX}{flag}"))
@@ -90,7 +90,7 @@ pub(crate) fn common() -> impl Iterator<Item = &'static str> {
 }
 
 /// The further differences for an Ingress of ingress-nginx with these `paths`.
-pub(crate) fn of(ingress: &Ingress<'_>, paths: &[PathOf<'_>], options: &Options) -> Vec<&'static str> {
+pub(crate) fn for_ingress(ingress: &Ingress<'_>, paths: &[PathEntry<'_>], options: &Options) -> Vec<&'static str> {
     let applies = |row: &&Difference| match row.scope {
         All => false,
         Paths(_, test) => paths.iter().any(|path| test(ingress, path, options)),

@@ -14,12 +14,12 @@ use crate::resources::{Hostname, Name};
 
 /// The Ingresses of one host that are merged: those of one namespace, or on a shared host all those of ingress-nginx.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Group<'i> {
+struct MergeGroup<'i> {
     is_nginx: bool,
     namespace: &'i str,
 }
 
-type Groups<'i> = BTreeMap<Group<'i>, Host<'i>>;
+type Groups<'i> = BTreeMap<MergeGroup<'i>, HostSettings<'i>>;
 
 /// All hosts of the Ingresses, by name.
 pub(crate) struct Hosts<'i> {
@@ -29,24 +29,24 @@ pub(crate) struct Hosts<'i> {
 
 /// The settings of one host, for one group.
 #[derive(Default)]
-pub(crate) struct Host<'i> {
+pub(crate) struct HostSettings<'i> {
     /// The age of its oldest Ingress, and of its oldest one with TLS.
     age: Option<usize>,
     tls_age: Option<usize>,
     tenant: &'i str,
     /// The oldest Ingress of another namespace that had the host before this one.
-    pub(crate) senior: Option<&'i Name>,
+    pub(crate) older_ingress: Option<&'i Name>,
     /// Such a namespace has `tls` for the host.
-    pub(crate) senior_has_tls: bool,
+    pub(crate) older_has_tls: bool,
     /// The Ingress of such a namespace that gets the TLS connections.
-    pub(crate) relayed_by: Option<&'i Name>,
+    pub(crate) passthrough_by: Option<&'i Name>,
     /// All of its paths are regular expressions.
     pub(crate) has_patterns: bool,
     pub(crate) has_tls: bool,
     /// Some of its paths may redirect to HTTPS.
     pub(crate) may_redirect: bool,
     /// Why all of its paths are closed.
-    pub(crate) closed: Option<String>,
+    pub(crate) closed_reason: Option<String>,
     pub(crate) aliases: Vec<Hostname>,
     /// The redirect of `app-root`.
     pub(crate) app_root: Option<&'i Item>,
@@ -57,7 +57,7 @@ pub(crate) struct Host<'i> {
     owners: BTreeMap<(&'i str, bool), (&'i Ingress<'i>, &'i IngressPath)>,
     default_owner: Option<&'i Name>,
     /// The oldest Ingress, whose annotations apply to requests that match no path.
-    first: Option<&'i Name>,
+    oldest: Option<&'i Name>,
     /// Some path or default backend takes all requests, or another group answers the rest.
     is_covered: bool,
     /// The oldest canary by path and path type, and that path in it.
@@ -87,7 +87,7 @@ impl<'i> Hosts<'i> {
         hosts.share_protection(ingresses);
         hosts.drop_taken_aliases();
         for (name, groups) in hosts.by_name.iter_mut().filter(|(_, groups)| groups.len() > 1) {
-            inherit_from_seniors(name, groups);
+            inherit_from_older(name, groups);
             assign_unmatched_requests(groups);
         }
         hosts
@@ -98,25 +98,25 @@ impl<'i> Hosts<'i> {
     pub(crate) fn cancels_redirect(&self, ingress: &Ingress<'_>, name: &str) -> bool {
         let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
         let mut hosts = self.by_name.get(name).into_iter().flat_map(BTreeMap::values);
-        hosts.any(|host| host.tenant == tenant || host.age.is_some_and(|age| age < ingress.age))
+        hosts.any(|host| host.tenant == tenant || host.age.is_some_and(|age| age < ingress.order))
     }
 
     /// The settings of a host that `ingress` has.
-    pub(crate) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&Host<'i>> {
+    pub(crate) fn get(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<&HostSettings<'i>> {
         self.by_name.get(name)?.get(&self.group(ingress, name))
     }
 
-    fn group(&self, ingress: &'i Ingress<'i>, name: &str) -> Group<'i> {
-        let (is_nginx, namespace) = (ingress.ways.is_nginx, &*ingress.object.name.namespace);
+    fn group(&self, ingress: &'i Ingress<'i>, name: &str) -> MergeGroup<'i> {
+        let (is_nginx, namespace) = (ingress.options.is_nginx, &*ingress.object.name.namespace);
         let namespace = if is_nginx {
             self.tenancy.tenant_by_name(name, namespace)
         } else {
             namespace
         };
-        Group { is_nginx, namespace }
+        MergeGroup { is_nginx, namespace }
     }
 
-    fn entry(&mut self, ingress: &'i Ingress<'i>, name: &'i str) -> &mut Host<'i> {
+    fn entry(&mut self, ingress: &'i Ingress<'i>, name: &'i str) -> &mut HostSettings<'i> {
         let group = self.group(ingress, name);
         let tenant = self.tenancy.tenant_by_name(name, &ingress.object.name.namespace);
         let host = self.by_name.entry(name).or_default().entry(group).or_default();
@@ -133,7 +133,7 @@ impl<'i> Hosts<'i> {
                 continue;
             };
             for (group, host) in groups {
-                let applies = |(other, wildcard): (&Group<'_>, &Host<'_>)| {
+                let applies = |(other, wildcard): (&MergeGroup<'_>, &HostSettings<'_>)| {
                     let is_trusted = host.tenant.is_empty() || wildcard.tls_age < host.age;
                     wildcard.has_tls && (other == group || (group.is_nginx && other.is_nginx && is_trusted))
                 };
@@ -156,7 +156,7 @@ impl<'i> Hosts<'i> {
         for ingress in ingresses {
             let namespace = &*ingress.object.name.namespace;
             for rule in &ingress.object.spec.rules {
-                let (own, tenant) = (
+                let (local, tenant) = (
                     self.group(ingress, &rule.host),
                     self.tenancy.tenant_by_name(&rule.host, namespace),
                 );
@@ -166,26 +166,26 @@ impl<'i> Hosts<'i> {
                 if ingress.may_restrict_access() {
                     let others = groups
                         .iter_mut()
-                        .filter(|(group, host)| **group != own && host.tenant == tenant);
-                    others.for_each(|(_, host)| host.passthrough.guard(ingress));
+                        .filter(|(group, host)| **group != local && host.tenant == tenant);
+                    others.for_each(|(_, host)| host.passthrough.add_protected(ingress));
                 }
                 // A namespace that moves an Ingress from ingress-nginx to another class keeps the settings of the host.
                 let keys = [
-                    own,
-                    Group {
+                    local,
+                    MergeGroup {
                         is_nginx: false,
                         namespace,
                     },
                 ];
                 if let (true, Some(nginx), Some(other)) =
-                    (own.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
+                    (local.is_nginx, groups.get(&keys[0]), groups.get(&keys[1]))
                 {
                     let has_patterns = nginx.has_patterns || other.has_patterns;
-                    let closed = nginx.closed.clone().or_else(|| other.closed.clone());
+                    let closed = nginx.closed_reason.clone().or_else(|| other.closed_reason.clone());
                     for key in keys {
                         groups.entry(key).and_modify(|host| {
                             host.has_patterns = has_patterns;
-                            host.closed.clone_from(&closed);
+                            host.closed_reason.clone_from(&closed);
                         });
                     }
                 }
@@ -197,11 +197,11 @@ impl<'i> Hosts<'i> {
     fn drop_taken_aliases(&mut self) {
         let mut users = BTreeMap::<Hostname, Vec<_>>::new();
         for (name, groups) in &self.by_name {
-            let of_name = groups.values().map(|host| (host.tenant, host.age));
+            let claims = groups.values().map(|host| (host.tenant, host.age));
             users
-                .entry(Hostname::read(name).unwrap_or(Hostname::Any))
+                .entry(Hostname::parse(name).unwrap_or(Hostname::Any))
                 .or_default()
-                .extend(of_name);
+                .extend(claims);
         }
         for host in self.by_name.values_mut().flat_map(BTreeMap::values_mut) {
             let takes = |(tenant, age): &(&str, Option<usize>)| {
@@ -214,7 +214,7 @@ impl<'i> Hosts<'i> {
 }
 
 /// Passes the settings of each namespace on to those that came to the host `name` after it.
-fn inherit_from_seniors<'i>(name: &str, groups: &mut Groups<'i>) {
+fn inherit_from_older<'i>(name: &str, groups: &mut Groups<'i>) {
     let mut by_tenant = BTreeMap::<_, Vec<_>>::new();
     for (group, host) in groups.iter_mut().filter(|(_, host)| host.age.is_some()) {
         by_tenant
@@ -224,22 +224,22 @@ fn inherit_from_seniors<'i>(name: &str, groups: &mut Groups<'i>) {
     }
     let mut tenants: Vec<_> = by_tenant.into_values().collect();
     tenants.sort_by_key(|hosts| hosts.iter().map(|(_, host)| host.age).min());
-    let mut seniors = Host::<'i>::default();
+    let mut older = HostSettings::<'i>::default();
     for mut hosts in tenants {
         for (is_nginx, host) in &mut hosts {
-            (host.senior, host.senior_has_tls, host.relayed_by) =
-                (seniors.senior, seniors.senior_has_tls, seniors.relayed_by);
-            host.passthrough.senior = seniors.senior;
+            (host.older_ingress, host.older_has_tls, host.passthrough_by) =
+                (older.older_ingress, older.older_has_tls, older.passthrough_by);
+            host.passthrough.prior_owner = older.older_ingress;
             if *is_nginx {
-                host.inherit(&seniors);
+                host.inherit(&older);
             }
         }
         for (is_nginx, host) in hosts {
-            seniors.senior = seniors.senior.or(host.first);
-            seniors.senior_has_tls |= host.has_tls;
-            seniors.relayed_by = seniors.relayed_by.or(host.passthrough.owner(name).ok().flatten());
+            older.older_ingress = older.older_ingress.or(host.oldest);
+            older.older_has_tls |= host.has_tls;
+            older.passthrough_by = older.passthrough_by.or(host.passthrough.owner(name).ok().flatten());
             if is_nginx {
-                seniors.inherit(host);
+                older.inherit(host);
             }
         }
     }
@@ -249,22 +249,22 @@ fn inherit_from_seniors<'i>(name: &str, groups: &mut Groups<'i>) {
 fn assign_unmatched_requests(groups: &mut Groups<'_>) {
     let has_other_class = groups
         .iter()
-        .any(|(group, host)| host.age.is_some() && host.senior.is_none() && !group.is_nginx);
+        .any(|(group, host)| host.age.is_some() && host.older_ingress.is_none() && !group.is_nginx);
     for host in groups.values_mut() {
-        host.is_covered |= has_other_class || host.senior.is_some();
+        host.is_covered |= has_other_class || host.older_ingress.is_some();
     }
 }
 
-impl<'i> Host<'i> {
+impl<'i> HostSettings<'i> {
     fn add(&mut self, ingress: &'i Ingress<'i>, name: &str, paths: &'i [IngressPath]) {
-        let ways = &ingress.ways;
-        if let Some(annotation) = &ways.closes_host {
+        let options = &ingress.options;
+        if let Some(annotation) = &options.host_closed_by {
             let owner = ingress.object.name;
             let reason =
                 || format!("`{annotation}` of Ingress `{owner}` may restrict access to the whole host");
-            self.closed.get_or_insert_with(reason);
+            self.closed_reason.get_or_insert_with(reason);
         }
-        if ways.canary.is_some() {
+        if options.canary.is_some() {
             for path in paths {
                 self.canaries
                     .entry((&path.path, &path.path_type))
@@ -272,26 +272,26 @@ impl<'i> Host<'i> {
             }
             return;
         }
-        self.age.get_or_insert(ingress.age);
+        self.age.get_or_insert(ingress.order);
         for path in paths {
             self.owners.entry(owner_key(path)).or_insert((ingress, path));
         }
         if ingress.object.spec.default_backend.is_some() {
             self.default_owner.get_or_insert(ingress.object.name);
         }
-        self.first = self.first.or(Some(ingress.object.name));
-        self.app_root = self.app_root.or(ways.root.as_ref());
+        self.oldest = self.oldest.or(Some(ingress.object.name));
+        self.app_root = self.app_root.or(options.app_root.as_ref());
         self.paths
             .extend(paths.iter().map(|one| (one.path.len(), &*one.path)));
         self.is_covered |= ingress.object.spec.default_backend.is_some()
             || paths.iter().any(|one| is_root(one) && one.path_type != "Exact");
         self.passthrough.add(ingress, paths);
-        self.has_patterns |= ways.has_patterns || paths.iter().any(|path| ways.target_for(path).is_some());
+        self.has_patterns |= options.uses_regex || paths.iter().any(|path| options.target_for(path).is_some());
         self.has_tls |= ingress.has_tls_for(name);
-        self.tls_age = self.tls_age.or(self.has_tls.then_some(ingress.age));
-        self.may_redirect |= self.has_tls || ways.is_https_forced;
+        self.tls_age = self.tls_age.or(self.has_tls.then_some(ingress.order));
+        self.may_redirect |= self.has_tls || options.is_https_forced;
         if self.aliases.is_empty() {
-            self.aliases.clone_from(&ways.aliases);
+            self.aliases.clone_from(&options.aliases);
         }
     }
 
@@ -303,14 +303,14 @@ impl<'i> Host<'i> {
         path: Option<&'i IngressPath>,
     ) -> Option<&'i Name> {
         let owner = match path {
-            Some(path) => self.owners.get(&owner_key(path)).and_then(|(owner, theirs)| {
+            Some(path) => self.owners.get(&owner_key(path)).and_then(|(owner, owner_path)| {
                 // In other classes, the route table settles equal paths, which conditions can tell apart.
-                let would_expose = theirs.path_type != path.path_type && owner.may_restrict_access();
-                (ingress.ways.is_nginx || would_expose).then_some(owner.object.name)
+                let would_expose = owner_path.path_type != path.path_type && owner.may_restrict_access();
+                (ingress.options.is_nginx || would_expose).then_some(owner.object.name)
             }),
             None => {
                 let root = self.owners.get(&("/", false)).map(|(owner, _)| owner.object.name);
-                root.or(self.default_owner).filter(|_| ingress.ways.is_nginx)
+                root.or(self.default_owner).filter(|_| ingress.options.is_nginx)
             }
         };
         owner.filter(|owner| *owner != ingress.object.name)
@@ -321,7 +321,7 @@ impl<'i> Host<'i> {
         self.has_patterns |= other.has_patterns;
         self.has_tls |= other.has_tls;
         self.may_redirect |= other.may_redirect;
-        self.closed = self.closed.take().or_else(|| other.closed.clone());
+        self.closed_reason = self.closed_reason.take().or_else(|| other.closed_reason.clone());
         self.app_root = other.app_root.or(self.app_root);
         if self.aliases.is_empty() {
             self.aliases.clone_from(&other.aliases);
@@ -331,14 +331,14 @@ impl<'i> Host<'i> {
     /// ingress-nginx turns the plain Prefix path `/a` into `/a/` and `/a`. Among regular expressions, the first is longer and so
     /// ranks higher. Returns whether any other path ranks between the two.
     pub(crate) fn needs_slash_variant(&self, ingress: &Ingress<'_>, one: &IngressPath) -> bool {
-        let (ways, path) = (&ingress.ways, &*one.path);
-        let is_plain = one.path_type == "Prefix" && !ways.has_patterns && ways.target_for(one).is_none();
-        if !(ways.is_nginx && self.has_patterns && is_plain) || path.ends_with('/') {
+        let (options, path) = (&ingress.options, &*one.path);
+        let is_plain = one.path_type == "Prefix" && !options.uses_regex && options.target_for(one).is_none();
+        if !(options.is_nginx && self.has_patterns && is_plain) || path.ends_with('/') {
             return false;
         }
         let longer = format!("{path}/");
         let between = (path.len(), path)..=(longer.len(), &*longer);
-        self.senior.is_some() || self.paths.range(between).any(|(_, other)| *other != path)
+        self.older_ingress.is_some() || self.paths.range(between).any(|(_, other)| *other != path)
     }
 
     /// Its paths, each with its Ingress.
@@ -351,9 +351,9 @@ impl<'i> Host<'i> {
     }
 
     /// Whether `ingress` must answer the requests that match no path. nginx never passes them on to a wildcard or catch-all host.
-    pub(crate) fn leaves_rest_to(&self, ingress: &Ingress<'_>, name: &str) -> bool {
-        let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.ways.redirect.is_some();
-        ingress.ways.is_nginx && is_needed && !self.is_covered && self.first == Some(ingress.object.name)
+    pub(crate) fn is_fallback(&self, ingress: &Ingress<'_>, name: &str) -> bool {
+        let is_needed = !name.is_empty() || self.app_root.is_some() || ingress.options.redirect.is_some();
+        ingress.options.is_nginx && is_needed && !self.is_covered && self.oldest == Some(ingress.object.name)
     }
 
     /// The canary of `path`, and its own entry for that path.

@@ -7,24 +7,24 @@ use serde_json::{Value, json};
 use weir_config::document::Item;
 
 use super::classes::Classes;
-use super::conflicts::{self, Claim, Draft};
+use super::conflicts::{self, PathClaim, RouteDraft};
 use super::hosts::Hosts;
 use super::resource::Ingress;
-use super::routes::Role;
-use super::settings::Ways;
+use super::routes::RouteSource;
+use super::settings::IngressOptions;
 use super::{kong, nginx};
-use crate::backend::Backends;
-use crate::gateway_api::{Entrance, Tenancy};
+use crate::backend::Resolver;
+use crate::gateway_api::{ServiceState, Tenancy};
 use crate::kong::Restrictions;
-use crate::limit_policy::Limits;
-use crate::options::{CLASS, Options};
-use crate::report::{Diagnostics, Status, Told};
+use crate::limit_policy::LimitPolicies;
+use crate::options::{CLASS_ANNOTATION, Options};
+use crate::report::{Diagnostics, Status, Warnings};
 use crate::resources::spec::ingress::IngressSpec;
 use crate::resources::spec::route::ParentRef;
 use crate::resources::{GATEWAY_API, Hostname, Kind, Name, ObjectKey, Objects, origin};
-use crate::route_model::{Route, judge_rules};
+use crate::route_model::{Route, validate_rules};
 
-const ESCAPED_SLASHES: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
+const SLASH_WARNING: &str = "with `routing.escaped_slashes: pass`, a request with `%2F` can match another path of the host and \
                                bypass the access control of this Ingress; use `check` or `refuse`";
 
 /// All Ingresses of Weir's classes, oldest first.
@@ -45,22 +45,22 @@ impl<'o> Ingresses<'o> {
         let restrictions = Restrictions::read(objects, options);
         let mut defaults = None;
         let mut all = Vec::new();
-        for object in objects.all::<IngressSpec>(Kind::Ingress, notes) {
+        for object in objects.parse_all::<IngressSpec>(Kind::Ingress, notes) {
             let annotations = &object.metadata.annotations;
-            let class = object.spec.ingress_class_name.as_ref().or(annotations.get(CLASS));
+            let class = object.spec.ingress_class_name.as_ref().or(annotations.get(CLASS_ANNOTATION));
             let Some(controller) = classes.controller(class.map(String::as_str)) else {
                 continue;
             };
             let origin = origin(Kind::Ingress, object.name);
-            let mut ways = Ways {
+            let mut settings = IngressOptions {
                 // Kong redirects only if an annotation requests it.
                 https_status: Some(308).filter(|_| controller != "kong"),
                 is_kong: controller == "kong",
                 is_nginx: controller == "nginx",
-                ..Ways::default()
+                ..IngressOptions::default()
             };
             let read_defaults = || nginx::Defaults::read(objects, options, diagnostics);
-            let defaults = ways
+            let defaults = settings
                 .is_nginx
                 .then(|| &*defaults.get_or_insert_with(read_defaults));
             nginx::read(
@@ -68,30 +68,30 @@ impl<'o> Ingresses<'o> {
                 defaults,
                 (&origin, &object.name.namespace),
                 objects,
-                &mut ways,
+                &mut settings,
             );
-            kong::read(annotations, &mut ways);
-            if options.passes_escaped_slashes && ways.is_protected() {
-                ways.unenforced.push(ESCAPED_SLASHES.to_owned());
+            kong::read(annotations, &mut settings);
+            if options.passes_escaped_slashes && settings.is_protected() {
+                settings.unenforced.push(SLASH_WARNING.to_owned());
             }
             let key = (Kind::Ingress, object.name.clone());
-            ways.has_restricting_plugins = restrictions.apply_to(&key, annotations);
+            settings.has_restricting_plugins = restrictions.is_restricted(&key, annotations);
             diagnostics
                 .warnings
-                .extend(ways.told.drain(..).map(|text| (key.clone(), text)));
-            for text in ways.unenforced.drain(..) {
+                .extend(settings.warnings.drain(..).map(|text| (key.clone(), text)));
+            for text in settings.unenforced.drain(..) {
                 diagnostics.warn_unenforced(key.clone(), text);
             }
             all.push(Ingress {
                 object,
                 origin,
-                ways,
-                age: 0,
+                options: settings,
+                order: 0,
             });
         }
         all.sort_by_cached_key(|one| {
             // Among equally old ones, ingress-nginx prefers the last name.
-            let reversed = one.ways.is_nginx.then(|| Reverse(one.object.name.to_string()));
+            let reversed = one.options.is_nginx.then(|| Reverse(one.object.name.to_string()));
             (
                 one.object.metadata.creation_timestamp.clone(),
                 reversed,
@@ -99,7 +99,7 @@ impl<'o> Ingresses<'o> {
             )
         });
         for (age, ingress) in all.iter_mut().enumerate() {
-            ingress.age = age;
+            ingress.order = age;
         }
         Self {
             all,
@@ -113,23 +113,23 @@ impl<'o> Ingresses<'o> {
     }
 
     pub(crate) fn has_passthrough(&self) -> bool {
-        self.all.iter().any(|ingress| ingress.ways.is_passthrough)
+        self.all.iter().any(|ingress| ingress.options.is_passthrough)
     }
 
     /// Remarks that are no difference from the previous controller.
     pub(crate) fn advice(&self) -> impl Iterator<Item = (ObjectKey, String)> {
         self.all
             .iter()
-            .flat_map(|one| one.ways.advice.iter().map(|text| (one.key(), text.clone())))
+            .flat_map(|one| one.options.advisories.iter().map(|text| (one.key(), text.clone())))
     }
 
     /// Returns the referenced Secrets.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = Name> {
-        self.all.iter().flat_map(|Ingress { object, ways, .. }| {
+        self.all.iter().flat_map(|Ingress { object, options: settings, .. }| {
             let tls = object.spec.tls.iter();
             tls.map(|tls| Name::new(&*object.name.namespace, &*tls.secret_name))
-                .chain(ways.htpasswd_secret.clone())
-                .chain(ways.proxy_tls.secret.clone())
+                .chain(settings.htpasswd_secret.clone())
+                .chain(settings.proxy_tls.secret.clone())
         })
     }
 
@@ -137,10 +137,10 @@ impl<'o> Ingresses<'o> {
     /// first, as among the patterns of ingress-nginx.
     pub(crate) fn routes(
         &self,
-        backends: Backends<'_>,
-        (gateway, limits): (&Name, &Limits<'_>),
+        backends: Resolver<'_>,
+        (gateway, limits): (&Name, &LimitPolicies<'_>),
         diagnostics: &mut Diagnostics,
-    ) -> (Vec<Route<'o>>, Told) {
+    ) -> (Vec<Route<'o>>, Warnings) {
         let parent = ParentRef {
             group: GATEWAY_API.to_owned(),
             kind: "Gateway".to_owned(),
@@ -151,13 +151,13 @@ impl<'o> Ingresses<'o> {
         };
         let hosts = Hosts::new(&self.all, &self.tenancy);
         let (mut drafts, mut canaries_used) = (Vec::new(), BTreeSet::new());
-        for ingress in self.all.iter().filter(|ingress| ingress.ways.canary.is_none()) {
+        for ingress in self.all.iter().filter(|ingress| ingress.options.canary.is_none()) {
             let (paths, shadowed) = ingress.paths(&hosts);
-            for message in ingress.unenforced(&paths, &shadowed) {
+            for message in ingress.unenforced_messages(&paths, &shadowed) {
                 diagnostics.warn_unenforced(ingress.key(), message);
             }
             let mut add = |role, rank, claim, route| {
-                drafts.push(Draft {
+                drafts.push(RouteDraft {
                     ingress,
                     role,
                     rank,
@@ -171,30 +171,30 @@ impl<'o> Ingresses<'o> {
                 canaries_used.extend(canary.map(|(canary, _)| canary.object.name));
                 match ingress.route(path, backends, &parent) {
                     Ok((matched, route)) => add(
-                        path.role(),
+                        path.source(),
                         ingress.rank(path),
-                        Claim::new(ingress, path, &matched),
+                        PathClaim::new(ingress, path, &matched),
                         route,
                     ),
                     Err(problem) => diagnostics.warn(ingress.key(), problem.message),
                 }
             }
             for route in ingress.snippet_routes(&paths, backends, &parent) {
-                add(Role::Snippet, (usize::MAX, String::new()), None, route);
+                add(RouteSource::Snippet, (usize::MAX, String::new()), None, route);
             }
             for (number, rule) in ingress.object.spec.rules.iter().enumerate() {
                 if let Some((host, rule)) = ingress.www_redirect(&rule.host, format!("{number}-www"))
                     && let Some(hostname) =
-                        Hostname::read(&host).filter(|_| !hosts.cancels_redirect(ingress, &host))
+                        Hostname::parse(&host).filter(|_| !hosts.cancels_redirect(ingress, &host))
                 {
                     let mut route = ingress.empty_route(vec![hostname], &parent);
                     route.rules.push(rule);
-                    add(Role::Path, (0, String::new()), None, route);
+                    add(RouteSource::Path, (0, String::new()), None, route);
                 }
             }
         }
         for ingress in &self.all {
-            if ingress.ways.canary.is_some() && !canaries_used.contains(ingress.object.name) {
+            if ingress.options.canary.is_some() && !canaries_used.contains(ingress.object.name) {
                 let message = "the canary gets no requests: no main Ingress in its namespace has its host, path and path type, or an older canary has them too";
                 diagnostics.warn(ingress.key(), message);
             }
@@ -210,7 +210,7 @@ impl<'o> Ingresses<'o> {
         );
         let routes = drafts.into_iter().map(|draft| draft.route);
         let mut routes: Vec<_> = routes.filter(|route| !route.hostnames.is_empty()).collect();
-        judge_rules(&mut routes);
+        validate_rules(&mut routes);
         (routes, advice)
     }
 
@@ -228,7 +228,7 @@ impl<'o> Ingresses<'o> {
             let Some(routes) = names.get(ingress.object.name) else {
                 continue;
             };
-            for (label, item) in &ingress.ways.limits {
+            for (label, item) in &ingress.options.limits {
                 let mut item = item.clone();
                 item.set("name", format!("ingress_{namespace}_{name}_{label}"));
                 item.put("route", Item::texts(&ingress.origin, routes));
@@ -244,9 +244,9 @@ impl<'o> Ingresses<'o> {
 
     /// Returns the statuses with the load balancer's addresses. An Ingress keeps its address until there is a new one, because
     /// external-dns deletes the records of an Ingress without an address.
-    pub(crate) fn statuses(&self, entrance: &Entrance) -> impl Iterator<Item = Status<Value>> {
-        let addresses = entrance
-            .ingress
+    pub(crate) fn statuses(&self, service: &ServiceState) -> impl Iterator<Item = Status<Value>> {
+        let addresses = service
+            .addresses
             .iter()
             .filter_map(|one| match (&*one.ip, &*one.hostname) {
                 ("", "") => None,
@@ -254,9 +254,9 @@ impl<'o> Ingresses<'o> {
                 (ip, _) => Some(json!({"ip": ip})),
             });
         let addresses: Vec<_> = addresses.collect();
-        let (has_address, is_internal) = (!addresses.is_empty(), entrance.is_internal);
+        let (has_address, is_internal) = (!addresses.is_empty(), service.is_internal);
         // A cluster IP must not replace an address that clients outside the cluster use.
-        let is_due = move |ingress: &&Ingress<'_>| {
+        let needs_status = move |ingress: &&Ingress<'_>| {
             has_address
                 && (!is_internal || ingress.object.status.to_value()["loadBalancer"]["ingress"][0].is_null())
         };
@@ -266,6 +266,6 @@ impl<'o> Ingresses<'o> {
             resource_version: ingress.object.metadata.resource_version.clone(),
             status: json!({"loadBalancer": {"ingress": addresses}}),
         };
-        self.all.iter().filter(is_due).map(status)
+        self.all.iter().filter(needs_status).map(status)
     }
 }

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::settings::Ways;
+use super::settings::IngressOptions;
 
-pub(crate) fn read(annotations: &BTreeMap<String, String>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &BTreeMap<String, String>, options: &mut IngressOptions) {
     let get = |key: &str| annotations.get(key).filter(|value| !value.is_empty());
-    ways.strips = get("konghq.com/strip-path").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    ways.regex_prefix = get("konghq.com/regex-prefix").cloned();
+    options.strips_path = get("konghq.com/strip-path").is_some_and(|value| value.eq_ignore_ascii_case("true"));
+    options.regex_prefix = get("konghq.com/regex-prefix").cloned();
     if let Some(target) = get("konghq.com/rewrite") {
-        ways.target = Some(target.clone());
+        options.rewrite_target = Some(target.clone());
     }
 }

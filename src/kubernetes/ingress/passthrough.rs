@@ -9,7 +9,7 @@ use crate::resources::spec::ingress::IngressPath;
 pub(crate) struct Passthrough<'i> {
     is_requested: bool,
     /// An Ingress of another namespace that had the host first.
-    pub(crate) senior: Option<&'i Name>,
+    pub(crate) prior_owner: Option<&'i Name>,
     /// The oldest Ingress with the path `/`, whose backend gets the connections.
     owner: Option<&'i Name>,
     /// The oldest Ingress with a default backend, which takes its place.
@@ -24,7 +24,7 @@ impl<'i> Passthrough<'i> {
             return;
         }
         let name = ingress.object.name;
-        self.is_requested |= ingress.ways.is_passthrough;
+        self.is_requested |= ingress.options.is_passthrough;
         self.owner = self.owner.or(paths.iter().any(is_root).then_some(name));
         self.fallback = self
             .fallback
@@ -33,7 +33,7 @@ impl<'i> Passthrough<'i> {
     }
 
     /// Adds a protected Ingress of another class or namespace, which passthrough must not bypass.
-    pub(crate) fn guard(&mut self, ingress: &'i Ingress<'i>) {
+    pub(crate) fn add_protected(&mut self, ingress: &'i Ingress<'i>) {
         self.ingresses.push(ingress);
     }
 
@@ -46,9 +46,9 @@ impl<'i> Passthrough<'i> {
         if !self.is_requested || host.is_empty() || host.starts_with('*') {
             return Ok(None);
         }
-        if let Some(senior) = self.senior {
+        if let Some(prior_owner) = self.prior_owner {
             return Err(format!(
-                "the older Ingress `{senior}` shares the host from another namespace"
+                "the older Ingress `{prior_owner}` shares the host from another namespace"
             ));
         }
         let owner = self.owner.or(self.fallback).ok_or("the host has no path `/`")?;
@@ -58,8 +58,8 @@ impl<'i> Passthrough<'i> {
                 return Err(format!("Ingress `{name}` shares the host from another namespace"));
             }
             // The owner's address lists are applied to the connection.
-            let has_locations = !ingress.ways.snippet_routes.locations.is_empty();
-            if ingress.ways.authenticates()
+            let has_locations = !ingress.options.snippet_routes.locations.is_empty();
+            if ingress.options.authenticates()
                 || has_locations
                 || (name != owner && ingress.may_restrict_access())
             {

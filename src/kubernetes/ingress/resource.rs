@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use weir_config::Origin;
 
-use super::settings::Ways;
+use super::settings::IngressOptions;
 use crate::report::Diagnostics;
 use crate::resources::spec::ingress::{IngressPath, IngressSpec};
 use crate::resources::{Hostname, Kind, Object, ObjectKey};
@@ -12,9 +12,9 @@ use crate::resources::{Hostname, Kind, Object, ObjectKey};
 pub(crate) struct Ingress<'o> {
     pub(super) object: Object<'o, IngressSpec>,
     pub(super) origin: Origin,
-    pub(super) ways: Ways,
+    pub(super) options: IngressOptions,
     /// Its position among all, the oldest first.
-    pub(super) age: usize,
+    pub(super) order: usize,
 }
 
 impl Ingress<'_> {
@@ -29,7 +29,7 @@ impl Ingress<'_> {
         let rules = self.object.spec.rules.iter().enumerate();
         let mut hosts: BTreeMap<&str, usize> =
             rules.rev().map(|(number, rule)| (&*rule.host, number)).collect();
-        if hosts.is_empty() || self.ways.is_kong {
+        if hosts.is_empty() || self.options.is_kong {
             hosts.insert("", 0);
         }
         let labeled = |(host, number)| match host {
@@ -40,7 +40,7 @@ impl Ingress<'_> {
     }
 
     /// Warns that another Ingress gets some of its requests. If it may restrict access, that is then not enforced.
-    pub(crate) fn warn_of_lost_requests(&self, message: String, diagnostics: &mut Diagnostics) {
+    pub(crate) fn warn_shadowed(&self, message: String, diagnostics: &mut Diagnostics) {
         match self.may_restrict_access() {
             true => diagnostics.warn_unenforced(self.key(), message),
             false => diagnostics.warn(self.key(), message),
@@ -49,18 +49,18 @@ impl Ingress<'_> {
 
     /// Whether it has an access control, or Kong plugins that may be one.
     pub(super) fn may_restrict_access(&self) -> bool {
-        self.ways.is_protected() || self.ways.has_restricting_plugins
+        self.options.is_protected() || self.options.has_restricting_plugins
     }
 
     /// Whether its `tls` section applies to `host`. In ingress-nginx, any section applies to all hosts of the Ingress.
     pub(super) fn has_tls_for(&self, host: &str) -> bool {
         let covers = |listed: &String| {
-            Hostname::read(listed)
-                .zip(Hostname::read(host))
+            Hostname::parse(listed)
+                .zip(Hostname::parse(host))
                 .is_some_and(|(listed, host)| listed.covers(&host))
         };
         let mut sections = self.object.spec.tls.iter();
-        sections.any(|tls| self.ways.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
+        sections.any(|tls| self.options.is_nginx || tls.hosts.is_empty() || tls.hosts.iter().any(covers))
     }
 }
 

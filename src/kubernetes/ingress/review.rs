@@ -10,7 +10,7 @@ use crate::report::Diagnostics;
 use crate::resources::{Name, Objects};
 
 /// An Ingress of one of Weir's classes.
-pub(crate) struct Review {
+pub(crate) struct IngressReview {
     pub(crate) is_nginx: bool,
     /// It has paths or a default backend, and is not a canary.
     pub(crate) needs_routes: bool,
@@ -21,22 +21,22 @@ pub(crate) struct Review {
 }
 
 /// Reviews the Ingresses of Weir's classes.
-pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, Review> {
+pub(crate) fn review<'o>(objects: &'o Objects, options: &Options) -> BTreeMap<&'o Name, IngressReview> {
     let ingresses = Ingresses::read(objects, options, &mut Diagnostics::default(), &mut Vec::new());
     let hosts = Hosts::new(&ingresses.all, &ingresses.tenancy);
     let mut reviews = BTreeMap::new();
     for ingress in &ingresses.all {
-        let (spec, is_main) = (&ingress.object.spec, ingress.ways.canary.is_none());
+        let (spec, is_main) = (&ingress.object.spec, ingress.options.canary.is_none());
         let has_paths = spec.rules.iter().any(|rule| !rule.http.paths.is_empty());
-        let mut review = Review {
-            is_nginx: ingress.ways.is_nginx,
+        let mut review = IngressReview {
+            is_nginx: ingress.options.is_nginx,
             needs_routes: is_main && (has_paths || spec.default_backend.is_some()),
             shadowed: Vec::new(),
             differences: Vec::new(),
         };
         if is_main && review.is_nginx {
             let (paths, shadowed) = ingress.paths(&hosts);
-            review.differences = differences::of(ingress, &paths, options);
+            review.differences = differences::for_ingress(ingress, &paths, options);
             review.shadowed = shadowed;
         }
         reviews.insert(ingress.object.name, review);

@@ -7,7 +7,7 @@ use weir_config::maxima;
 use super::hosts::Hosts;
 use super::ingresses::Ingresses;
 use super::resource::Ingress;
-use crate::gateway_api::{Owners, Tenancy};
+use crate::gateway_api::{HostOwners, Tenancy};
 use crate::report::Diagnostics;
 use crate::resources::{Certificate, Hostname, Keychain, Kind, Name};
 
@@ -19,7 +19,7 @@ impl Ingresses<'_> {
         default: Option<&Name>,
         diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
-        let mut certificates = self.own_certificates(keychain, default.is_some(), diagnostics);
+        let mut certificates = self.named_certificates(keychain, default.is_some(), diagnostics);
         let default = default.map(|name| keychain.named_certificate(name));
         let remedy = match default {
             Some(Ok(default)) => {
@@ -34,13 +34,13 @@ impl Ingresses<'_> {
         };
         let served: BTreeSet<_> = certificates.iter().flat_map(|one| &one.hosts).collect();
         let is_served = |host: &String| {
-            Hostname::read(host).is_some_and(|host| {
+            Hostname::parse(host).is_some_and(|host| {
                 served.contains(&host) || host.wildcards().iter().any(|one| served.contains(one))
             })
         };
-        for Ingress { object, ways, .. } in self.all.iter().filter(|ingress| !ingress.ways.is_passthrough) {
+        for Ingress { object, options, .. } in self.all.iter().filter(|ingress| !ingress.options.is_passthrough) {
             let mut hosts = object.spec.rules.iter().map(|rule| &rule.host);
-            if ways.is_nginx && ways.is_https_forced && object.spec.tls.is_empty() && !hosts.all(is_served) {
+            if options.is_nginx && options.is_https_forced && object.spec.tls.is_empty() && !hosts.all(is_served) {
                 let message = format!(
                     "HTTP is redirected to HTTPS, but a host has no certificate; {remedy}, or `proxy.trusted_proxies` if a load balancer terminates TLS"
                 );
@@ -57,24 +57,24 @@ impl Ingresses<'_> {
     }
 
     /// The certificates that they name, each for the hosts that no older one has. The oldest come first.
-    fn own_certificates(
+    fn named_certificates(
         &self,
         keychain: Keychain<'_>,
         has_default: bool,
         diagnostics: &mut Diagnostics,
     ) -> Vec<Certificate> {
-        let mut claims = Claims::new(self, has_default);
+        let mut claims = CertificateClaims::new(self, has_default);
         let mut secrets = BTreeMap::new();
-        let (mut certificates, mut by_own_names) = (Certificates::default(), BTreeMap::new());
+        let (mut certificates, mut for_unlisted) = (Certificates::default(), BTreeMap::new());
         for ingress in &self.all {
             let name = ingress.object.name;
-            claims.add_rules(ingress);
+            claims.claim_hosts(ingress);
             let sections = ingress.object.spec.tls.iter();
             for tls in sections.filter(|tls| !tls.secret_name.is_empty()) {
                 let hosts: BTreeSet<_> = tls
                     .hosts
                     .iter()
-                    .filter_map(|host| claims.permitted(ingress, host))
+                    .filter_map(|host| claims.permitted_host(ingress, host))
                     .collect();
                 if hosts.is_empty() && !tls.hosts.is_empty() {
                     continue;
@@ -91,12 +91,12 @@ impl Ingresses<'_> {
                     }
                 };
                 // ingress-nginx also uses it for an unlisted host that it is valid for.
-                if ingress.ways.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
-                    by_own_names
+                if ingress.options.is_nginx && !hosts.is_empty() && ingress.has_unlisted_host() {
+                    for_unlisted
                         .entry(secret.clone())
-                        .or_insert_with(|| (ingress.age, certificate.clone()));
+                        .or_insert_with(|| (ingress.order, certificate.clone()));
                 }
-                claims.taken.extend(hosts.iter().cloned());
+                claims.claimed_hosts.extend(hosts.iter().cloned());
                 if !certificates.add(secret, certificate, hosts) {
                     let message =
                         "its certificate is not served: the maximum number of certificates has been reached";
@@ -104,11 +104,11 @@ impl Ingresses<'_> {
                 }
             }
         }
-        let mut by_own_names: Vec<_> = by_own_names.into_values().collect();
-        by_own_names.sort_by_key(|(age, _)| *age);
+        let mut for_unlisted: Vec<_> = for_unlisted.into_values().collect();
+        for_unlisted.sort_by_key(|(age, _)| *age);
         certificates
             .list
-            .extend(by_own_names.into_iter().map(|(_, certificate)| certificate));
+            .extend(for_unlisted.into_iter().map(|(_, certificate)| certificate));
         certificates.list
     }
 }
@@ -118,7 +118,7 @@ impl Ingresses<'_> {
 struct Certificates {
     list: Vec<Certificate>,
     /// The last entry of each Secret with hosts, and the one without.
-    last: BTreeMap<(Name, bool), usize>,
+    last_index: BTreeMap<(Name, bool), usize>,
 }
 
 impl Certificates {
@@ -127,11 +127,11 @@ impl Certificates {
         /// The longest list in a configuration.
         const HOSTS_MAX: usize = 1_000;
         let key = (secret, hosts.is_empty());
-        let known = self.last.get(&key).and_then(|index| self.list.get_mut(*index));
-        if let Some(known) = known.filter(|known| known.hosts.len() + hosts.len() <= HOSTS_MAX) {
-            known.hosts.extend(hosts);
+        let existing = self.last_index.get(&key).and_then(|index| self.list.get_mut(*index));
+        if let Some(existing) = existing.filter(|existing| existing.hosts.len() + hosts.len() <= HOSTS_MAX) {
+            existing.hosts.extend(hosts);
         } else if self.list.len() < maxima::CERTIFICATES - 1 {
-            self.last.insert(key, self.list.len());
+            self.last_index.insert(key, self.list.len());
             self.list.push(Certificate {
                 hosts: hosts.into_iter().collect(),
                 ..certificate.clone()
@@ -144,17 +144,17 @@ impl Certificates {
 }
 
 /// Decides which Ingress may set the certificate of a host.
-struct Claims<'i> {
+struct CertificateClaims<'i> {
     tenancy: &'i Tenancy,
     hosts: Hosts<'i>,
     has_default: bool,
     /// The namespaces that serve each host.
-    users: BTreeMap<Hostname, BTreeSet<&'i str>>,
-    owners: Owners<'i>,
-    taken: BTreeSet<Hostname>,
+    namespaces: BTreeMap<Hostname, BTreeSet<&'i str>>,
+    owners: HostOwners<'i>,
+    claimed_hosts: BTreeSet<Hostname>,
 }
 
-impl<'i> Claims<'i> {
+impl<'i> CertificateClaims<'i> {
     fn new(ingresses: &'i Ingresses<'i>, has_default: bool) -> Self {
         let mut users = BTreeMap::<_, BTreeSet<_>>::new();
         for ingress in &ingresses.all {
@@ -179,13 +179,13 @@ impl<'i> Claims<'i> {
             tenancy: &ingresses.tenancy,
             hosts: Hosts::new(&ingresses.all, &ingresses.tenancy),
             has_default,
-            users,
-            owners: Owners::default(),
-            taken: BTreeSet::new(),
+            namespaces: users,
+            owners: HostOwners::default(),
+            claimed_hosts: BTreeSet::new(),
         }
     }
 
-    fn add_rules(&mut self, ingress: &'i Ingress<'i>) {
+    fn claim_hosts(&mut self, ingress: &'i Ingress<'i>) {
         let hosts = ingress.rule_hosts().chain(ingress.added_hosts());
         for host in hosts.filter(|_| self.tenancy.is_exclusive) {
             let tenant = self.tenancy.tenant(&host, &ingress.object.name.namespace);
@@ -194,38 +194,38 @@ impl<'i> Claims<'i> {
     }
 
     /// The host `name`, if `ingress` may set its certificate.
-    fn permitted(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
-        let (host, namespace) = (Hostname::read(name)?, &*ingress.object.name.namespace);
+    fn permitted_host(&self, ingress: &'i Ingress<'i>, name: &str) -> Option<Hostname> {
+        let (host, namespace) = (Hostname::parse(name)?, &*ingress.object.name.namespace);
         let is_user = self
-            .users
+            .namespaces
             .get(&host)
             .is_none_or(|users| users.contains(namespace));
         let is_reserved = self
             .owners
-            .rival(&host, self.tenancy.tenant(&host, namespace))
+            .other_owner(&host, self.tenancy.tenant(&host, namespace))
             .is_some();
         // A guest must not replace the default or wildcard certificate that an older namespace relies on.
-        let has_fallback = || self.has_default || host.wildcards().iter().any(|one| self.taken.contains(one));
+        let has_fallback = || self.has_default || host.wildcards().iter().any(|one| self.claimed_hosts.contains(one));
         let displaces = self
             .hosts
             .get(ingress, name)
-            .is_some_and(|own| own.senior_has_tls)
+            .is_some_and(|own| own.older_has_tls)
             && has_fallback();
-        (is_user && !is_reserved && !displaces && !self.taken.contains(&host)).then_some(host)
+        (is_user && !is_reserved && !displaces && !self.claimed_hosts.contains(&host)).then_some(host)
     }
 }
 
 impl Ingress<'_> {
     fn rule_hosts(&self) -> impl Iterator<Item = Hostname> {
         let rules = self.object.spec.rules.iter();
-        rules.filter_map(|rule| Hostname::read(&rule.host))
+        rules.filter_map(|rule| Hostname::parse(&rule.host))
     }
 
     /// The hosts that its `server-alias` and `from-to-www-redirect` add.
     fn added_hosts(&self) -> impl Iterator<Item = Hostname> {
         let rules = self.object.spec.rules.iter();
-        let redirected = rules.filter_map(|rule| Hostname::read(&self.www_counterpart(&rule.host)?));
-        redirected.chain(self.ways.aliases.iter().cloned())
+        let redirected = rules.filter_map(|rule| Hostname::parse(&self.www_alias(&rule.host)?));
+        redirected.chain(self.options.aliases.iter().cloned())
     }
 
     /// Whether a rule has a host that no `tls` entry lists.

@@ -9,19 +9,19 @@ use weir_config::document::Item;
 use super::plugins::Plugins;
 use crate::document::{put_unless_empty, section_of};
 use crate::options::Options;
-use crate::resources::spec::core::Texts;
+use crate::resources::spec::core::DataObject;
 use crate::resources::spec::kong::{Consumer, ConsumerGroup};
 use crate::resources::{Grants, Kind, Name, Object, ObjectKey, Objects, Problem, origin};
 
 /// Says of a Secret which kind of credential it is; a field says so where the label does not.
-const LABEL: &str = "konghq.com/credential";
-const FIELD: &str = "kongCredType";
+const CREDENTIAL_LABEL: &str = "konghq.com/credential";
+const CREDENTIAL_FIELD: &str = "kongCredType";
 
 /// The list of a consumer's ACL groups in a Kong file.
 const ACLS: &str = "acls";
 
 /// Kinds of credentials, and where a file of Kong's has them.
-const CREDENTIALS: [(&str, &str); 7] = [
+const CREDENTIAL_LISTS: [(&str, &str); 7] = [
     ("acl", ACLS),
     ("basic-auth", "basicauth_credentials"),
     ("hmac-auth", "hmacauth_credentials"),
@@ -32,26 +32,26 @@ const CREDENTIALS: [(&str, &str); 7] = [
 ];
 
 /// For whom a plugin is: what a file of Kong's calls it, and its name; nothing: everybody.
-pub(crate) type Caller = Option<(&'static str, String)>;
+pub(crate) type ConsumerScope = Option<(&'static str, String)>;
 
 /// All who can call, and the plugins that they name.
 #[derive(Default)]
-pub(crate) struct Callers {
+pub(crate) struct Consumers {
     consumers: Vec<(ObjectKey, Item)>,
     groups: Vec<(ObjectKey, Item)>,
     /// By plugin: the consumers and groups that reference it, with their type and name in a Kong file.
-    naming: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
-    /// The plugins in `naming` that a reference may scope on a route.
+    references: BTreeMap<ObjectKey, BTreeSet<(&'static str, String, ObjectKey)>>,
+    /// The plugins in `references` that a reference may scope on a route.
     scopable: BTreeSet<ObjectKey>,
     /// Consumers and groups that are left out, such as those whose name belongs to an older one.
     pub(crate) rejected: BTreeMap<ObjectKey, Problem>,
     /// Plugin and credential references that have no effect.
     pub(crate) unenforced: Vec<(ObjectKey, String)>,
     /// Consumers and groups that reference a missing plugin, by their type and name in a Kong file.
-    lacking: BTreeSet<(&'static str, String)>,
+    missing_plugins: BTreeSet<(&'static str, String)>,
 }
 
-impl Callers {
+impl Consumers {
     pub(crate) fn read(
         objects: &Objects,
         plugins: &Plugins,
@@ -59,34 +59,34 @@ impl Callers {
         options: &Options,
         notes: &mut Vec<String>,
     ) -> Self {
-        let mut callers = Self::default();
+        let mut consumers = Self::default();
         let mut owners = BTreeMap::new();
-        let mut register = |callers: &mut Self,
+        let mut register = |consumers: &mut Self,
                             key: &ObjectKey,
                             annotations: &BTreeMap<_, _>,
-                            word,
+                            scope_key,
                             name: &str| {
             let owner: &ObjectKey = owners
-                .entry((word, name.to_owned()))
+                .entry((scope_key, name.to_owned()))
                 .or_insert_with(|| key.clone());
             if owner != key {
                 let message = format!(
                     "the name `{name}` is already used by the older {}",
                     origin(owner.0, &owner.1)
                 );
-                callers
+                consumers
                     .rejected
                     .insert(key.clone(), Problem::new("Invalid", message));
                 return;
             }
-            for reference in plugins.named_by(key, annotations, grants, &mut Vec::new()) {
+            for reference in plugins.resolve_annotation(key, annotations, grants, &mut Vec::new()) {
                 let message = match reference {
                     Ok(plugin) if !plugins.authenticates(&plugin) => {
                         if plugins.is_scopable(&plugin) {
-                            callers.scopable.insert(plugin.clone());
+                            consumers.scopable.insert(plugin.clone());
                         }
-                        let naming = callers.naming.entry(plugin).or_default();
-                        naming.insert((word, name.to_owned(), key.clone()));
+                        let naming = consumers.references.entry(plugin).or_default();
+                        naming.insert((scope_key, name.to_owned(), key.clone()));
                         continue;
                     }
                     // These run before the consumer is known.
@@ -95,40 +95,40 @@ impl Callers {
                         plugin.1
                     ),
                     Err(_) => {
-                        callers.lacking.insert((word, name.to_owned()));
-                        let who = if word == "consumer" {
+                        consumers.missing_plugins.insert((scope_key, name.to_owned()));
+                        let subject = if scope_key == "consumer" {
                             "the consumer"
                         } else {
                             "the group's consumers"
                         };
                         format!(
-                            "`konghq.com/plugins` references a plugin that is missing or not permitted; it may restrict access, so {who} cannot authenticate"
+                            "`konghq.com/plugins` references a plugin that is missing or not permitted; it may restrict access, so {subject} cannot authenticate"
                         )
                     }
                 };
-                callers.unenforced.push((key.clone(), message));
+                consumers.unenforced.push((key.clone(), message));
             }
         };
         for object in oldest_first::<ConsumerGroup>(objects, Kind::KongConsumerGroup, options, notes) {
             let (key, name) = ((Kind::KongConsumerGroup, object.name.clone()), &object.name.name);
             register(
-                &mut callers,
+                &mut consumers,
                 &key,
                 &object.metadata.annotations,
                 "consumer_group",
                 name,
             );
             let item = section_of(&origin(key.0, &key.1), &[("name", name)]);
-            callers.groups.push((key, item));
+            consumers.groups.push((key, item));
         }
         for object in oldest_first::<Consumer>(objects, Kind::KongConsumer, options, notes) {
             let key = (Kind::KongConsumer, object.name.clone());
             let name = object.spec.name();
-            register(&mut callers, &key, &object.metadata.annotations, "consumer", name);
-            let item = consumer(&object, objects, plugins, &mut callers);
-            callers.consumers.push((key, item));
+            register(&mut consumers, &key, &object.metadata.annotations, "consumer", name);
+            let item = consumer_item(&object, objects, plugins, &mut consumers);
+            consumers.consumers.push((key, item));
         }
-        callers
+        consumers
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -136,18 +136,18 @@ impl Callers {
     }
 
     /// Whether the reference of `caller` scopes `plugin` on the routes of `namespace`.
-    fn scopes(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
+    fn is_scoped_by(&self, caller: &ObjectKey, plugin: &ObjectKey, namespace: &str) -> bool {
         self.scopable.contains(plugin) && caller.1.namespace == namespace
     }
 
     /// Whether any reference scopes `plugin` on the routes of `namespace`.
     pub(crate) fn is_scoped(&self, plugin: &ObjectKey, namespace: &str) -> bool {
-        let mut references = self.naming.get(plugin).into_iter().flatten();
-        references.any(|(.., caller)| self.scopes(caller, plugin, namespace))
+        let mut references = self.references.get(plugin).into_iter().flatten();
+        references.any(|(.., caller)| self.is_scoped_by(caller, plugin, namespace))
     }
 
     /// Messages for the consumers and groups whose reference does not scope `plugin` on the routes of `namespace`.
-    pub(crate) fn unscoped(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
+    pub(crate) fn scope_warnings(&self, plugin: &ObjectKey, namespace: &str) -> Vec<(ObjectKey, String)> {
         let reason = if self.scopable.contains(plugin) {
             "on routes in other namespaces"
         } else {
@@ -159,61 +159,61 @@ impl Callers {
                 plugin.1
             )
         };
-        let references = self.naming.get(plugin).into_iter().flatten();
+        let references = self.references.get(plugin).into_iter().flatten();
         references
-            .filter(|(.., caller)| !self.scopes(caller, plugin, namespace))
+            .filter(|(.., caller)| !self.is_scoped_by(caller, plugin, namespace))
             .map(|(.., caller)| (caller.clone(), message()))
             .collect()
     }
 
     /// The clients that `plugin` applies to on a route. Only references from `namespace` count.
-    pub(crate) fn on_route(
+    pub(crate) fn route_scopes(
         &self,
         plugin: &ObjectKey,
         namespace: Option<&str>,
-        broken: &BTreeMap<ObjectKey, Problem>,
-    ) -> Vec<Caller> {
+        invalid: &BTreeMap<ObjectKey, Problem>,
+    ) -> Vec<ConsumerScope> {
         match namespace.filter(|namespace| self.is_scoped(plugin, namespace)) {
-            Some(namespace) => self.referring(plugin, |other| other == namespace, broken),
+            Some(namespace) => self.referrers(plugin, |other| other == namespace, invalid),
             None => vec![None],
         }
     }
 
     /// The consumers that reference `plugin`, or else the groups, in the namespaces that `is_selected` accepts.
-    pub(crate) fn referring(
+    pub(crate) fn referrers(
         &self,
         plugin: &ObjectKey,
         is_selected: impl Fn(&str) -> bool,
-        broken: &BTreeMap<ObjectKey, Problem>,
-    ) -> Vec<Caller> {
-        let references = self.naming.get(plugin).into_iter().flatten();
+        invalid: &BTreeMap<ObjectKey, Problem>,
+    ) -> Vec<ConsumerScope> {
+        let references = self.references.get(plugin).into_iter().flatten();
         let references = references.filter(|(.., caller)| is_selected(&caller.1.namespace));
         // A consumer must not switch off the plugin of a group in another namespace.
-        let consumers = references.clone().filter(|(word, ..)| *word == "consumer");
+        let consumers = references.clone().filter(|(scope_key, ..)| *scope_key == "consumer");
         let with_consumers: BTreeSet<_> = consumers.map(|(.., caller)| &caller.1.namespace).collect();
-        let named = references.filter(|(word, _, caller)| {
-            (*word == "consumer" || !with_consumers.contains(&caller.1.namespace))
-                && !broken.contains_key(caller)
+        let named = references.filter(|(scope_key, _, caller)| {
+            (*scope_key == "consumer" || !with_consumers.contains(&caller.1.namespace))
+                && !invalid.contains_key(caller)
         });
-        named.map(|(word, name, _)| Some((*word, name.clone()))).collect()
+        named.map(|(scope_key, name, _)| Some((*scope_key, name.clone()))).collect()
     }
 
     /// The plugins that they name.
     pub(crate) fn plugins(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.naming.keys()
+        self.references.keys()
     }
 
     /// All of them.
-    pub(crate) fn objects(&self) -> impl Iterator<Item = &ObjectKey> {
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &ObjectKey> {
         self.consumers.iter().chain(&self.groups).map(|(key, _)| key)
     }
 
     /// Adds those to `file` that are not `broken`.
-    pub(crate) fn put_into(&self, file: &mut Item, broken: &BTreeMap<ObjectKey, Problem>) {
+    pub(crate) fn add_to(&self, file: &mut Item, invalid: &BTreeMap<ObjectKey, Problem>) {
         for (key, all) in [("consumers", &self.consumers), ("consumer_groups", &self.groups)] {
-            let sound = all.iter().filter(|(key, _)| !broken.contains_key(key));
-            let sound = sound.map(|(_, item)| item.clone());
-            put_unless_empty(file, key, Item::list(&Origin::Nowhere, sound));
+            let valid = all.iter().filter(|(key, _)| !invalid.contains_key(key));
+            let valid = valid.map(|(_, item)| item.clone());
+            put_unless_empty(file, key, Item::list(&Origin::Nowhere, valid));
         }
     }
 }
@@ -225,18 +225,18 @@ fn oldest_first<'o, S: DeserializeOwned>(
     options: &Options,
     notes: &mut Vec<String>,
 ) -> Vec<Object<'o, S>> {
-    let mut all = objects.all_flat::<S>(kind, notes);
-    all.retain(|object| options.is_own(&object.metadata.annotations));
+    let mut all = objects.parse_all_flat::<S>(kind, notes);
+    all.retain(|object| options.manages(&object.metadata.annotations));
     all.sort_by(|a, b| a.metadata.creation_timestamp.cmp(&b.metadata.creation_timestamp));
     all
 }
 
 /// As an element of `consumers`.
-fn consumer(
+fn consumer_item(
     object: &Object<'_, Consumer>,
     objects: &Objects,
     plugins: &Plugins,
-    callers: &mut Callers,
+    consumers: &mut Consumers,
 ) -> Item {
     let origin = &origin(Kind::KongConsumer, object.name);
     let Consumer {
@@ -258,41 +258,41 @@ fn consumer(
     put_unless_empty(&mut item, "groups", Item::texts(origin, groups));
     let mut by_kind = BTreeMap::<_, Vec<_>>::new();
     let key = (Kind::KongConsumer, object.name.clone());
-    let lacks = |word, name: &str| callers.lacking.contains(&(word, name.to_owned()));
+    let lacks = |scope_key, name: &str| consumers.missing_plugins.contains(&(scope_key, name.to_owned()));
     // The reasons why it must not authenticate.
-    let mut barriers = Vec::new();
+    let mut blockers = Vec::new();
     if lacks("consumer", object.spec.name()) || groups.iter().any(|group| lacks("consumer_group", group)) {
-        barriers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
+        blockers.push("a plugin of the consumer or of one of its groups is missing, so the consumer cannot authenticate".to_owned());
     }
     for secret in credentials {
         let name = Name::new(&*object.name.namespace, &**secret);
-        let texts = objects.read::<Texts>(Kind::Secret, &name);
-        let list = texts.as_ref().and_then(list_of);
-        if let Some((list, credential)) = list
+        let texts = objects.parse::<DataObject>(Kind::Secret, &name);
+        let list = texts.as_ref().and_then(credential_list);
+        if let Some((list, credential_item)) = list
             .zip(texts)
-            .and_then(|(list, texts)| Some((list, credential(&texts, list, origin)?)))
+            .and_then(|(list, texts)| Some((list, credential_item(&texts, list, origin)?)))
         {
-            by_kind.entry(list).or_default().push(credential);
+            by_kind.entry(list).or_default().push(credential_item);
         } else if list.is_some_and(|list| list != ACLS) {
             let message = format!("credential Secret `{name}` is invalid, and is ignored");
-            callers.unenforced.push((key.clone(), message));
+            consumers.unenforced.push((key.clone(), message));
         } else {
-            barriers.push(format!(
+            blockers.push(format!(
                 "credential Secret `{name}` is missing or invalid; it may hold an ACL group that is denied, so the consumer cannot authenticate"
             ));
         }
     }
-    if let Some(first) = barriers.first() {
+    if let Some(first) = blockers.first() {
         // Clients need no credentials to become the anonymous consumer.
         if [username, custom_id, &object.metadata.uid]
             .iter()
             .any(|name| plugins.is_anonymous(name))
         {
-            callers.rejected.insert(key, Problem::new("Invalid", first));
+            consumers.rejected.insert(key, Problem::new("Invalid", first));
         } else {
-            callers
+            consumers
                 .unenforced
-                .extend(barriers.into_iter().map(|message| (key.clone(), message)));
+                .extend(blockers.into_iter().map(|message| (key.clone(), message)));
         }
         // The consumer itself remains, so that rules that name it stay valid.
         by_kind.retain(|list, _| *list == ACLS);
@@ -303,21 +303,21 @@ fn consumer(
     item
 }
 
-/// The list in [`CREDENTIALS`] for the type of `secret`.
-fn list_of(secret: &Texts) -> Option<&'static str> {
-    let label = secret.metadata.labels.get(LABEL).cloned();
-    let kind = label.or_else(|| secret.decoded(FIELD))?;
-    let (_, list) = CREDENTIALS.into_iter().find(|(known, _)| *known == kind)?;
+/// The list in [`CREDENTIAL_LISTS`] for the type of `secret`.
+fn credential_list(secret: &DataObject) -> Option<&'static str> {
+    let label = secret.metadata.labels.get(CREDENTIAL_LABEL).cloned();
+    let kind = label.or_else(|| secret.decoded(CREDENTIAL_FIELD))?;
+    let (_, list) = CREDENTIAL_LISTS.into_iter().find(|(known, _)| *known == kind)?;
     Some(list)
 }
 
 /// `secret` as an element of `list`; `None` if it is invalid.
-fn credential(secret: &Texts, list: &str, origin: &Origin) -> Option<Item> {
+fn credential_item(secret: &DataObject, list: &str, origin: &Origin) -> Option<Item> {
     if secret.data.is_empty() || list == ACLS && secret.decoded("group")?.is_empty() {
         return None;
     }
     let mut item = Item::section(origin);
-    for key in secret.data.keys().filter(|key| *key != FIELD) {
+    for key in secret.data.keys().filter(|key| *key != CREDENTIAL_FIELD) {
         item.set(key, secret.decoded(key)?);
     }
     Some(item)

@@ -5,10 +5,10 @@ use weir_config::document::Item;
 use crate::document::{put_all, put_unless_empty};
 
 /// Keys that hold changes of fields, by what is done to them.
-const CHANGES: [&str; 3] = ["request_headers", "request_query", "response_headers"];
+const MODIFIER_KEYS: [&str; 3] = ["request_headers", "request_query", "response_headers"];
 
 /// Keys that are valid only on a route that forwards requests.
-const FORWARDING: [&str; 5] = [
+const FORWARDING_KEYS: [&str; 5] = [
     "preserve_host",
     "request_headers",
     "request_query",
@@ -17,9 +17,9 @@ const FORWARDING: [&str; 5] = [
 ];
 
 /// Adds `terms` to `route`. A plugin overrides the route's own settings, because Kong runs it after routing.
-pub(crate) fn add_terms(route: &mut Item, terms: &Item) {
+pub(crate) fn merge_plugin_settings(route: &mut Item, settings: &Item) {
     let forwards = route.get("upstream").or(route.get("upstreams")).is_some();
-    if let Some(rewrite) = terms.get("rewrite") {
+    if let Some(rewrite) = settings.get("rewrite") {
         for (part, overridden) in [
             ("path", "strip_prefix"),
             ("regex", "strip_prefix"),
@@ -32,68 +32,68 @@ pub(crate) fn add_terms(route: &mut Item, terms: &Item) {
             }
         }
     }
-    for (key, said) in terms
+    for (key, added) in settings
         .entries()
-        .filter(|(key, _)| forwards || !FORWARDING.contains(key))
+        .filter(|(key, _)| forwards || !FORWARDING_KEYS.contains(key))
     {
-        let known = route.get(key).filter(|known| known.as_text().is_none());
-        let merged = match known.cloned() {
-            Some(known) if said.as_text().is_none() && CHANGES.contains(&key) => changes(known, said),
-            Some(mut known) if said.as_text().is_none() && key == "rewrite" => {
+        let existing = route.get(key).filter(|existing| existing.as_text().is_none());
+        let merged = match existing.cloned() {
+            Some(existing) if added.as_text().is_none() && MODIFIER_KEYS.contains(&key) => merge_modifiers(existing, added),
+            Some(mut existing) if added.as_text().is_none() && key == "rewrite" => {
                 // Only one of them may change the path.
-                if said
+                if added
                     .keys()
                     .any(|part| matches!(part, "prefix" | "path" | "regex"))
                 {
                     for part in ["prefix", "path", "regex", "replacement"] {
-                        known.take(part);
+                        existing.take(part);
                     }
                 }
-                put_all(&mut known, said.entries());
-                known
+                put_all(&mut existing, added.entries());
+                existing
             }
-            _ => said.clone(),
+            _ => added.clone(),
         };
         route.put(key, merged);
     }
 }
 
 /// `known` without what it does to the fields of `said`, and that.
-fn changes(mut known: Item, said: &Item) -> Item {
+fn merge_modifiers(mut existing: Item, added: &Item) -> Item {
     let fields = |item: &Item| -> Vec<String> {
         let listed = item.elements().iter().filter_map(Item::as_text);
         let named = item.entries().map(|(name, _)| name);
         listed.chain(named).map(str::to_ascii_lowercase).collect()
     };
-    let changed: Vec<String> = said.entries().flat_map(|(_, item)| fields(item)).collect();
+    let changed: Vec<String> = added.entries().flat_map(|(_, item)| fields(item)).collect();
     let is_changed = |name: &str| changed.iter().any(|other| other.eq_ignore_ascii_case(name));
-    let kinds: Vec<String> = known.entries().map(|(kind, _)| kind.to_owned()).collect();
+    let kinds: Vec<String> = existing.entries().map(|(kind, _)| kind.to_owned()).collect();
     for kind in kinds {
-        let Some(former) = known.take(&kind) else { continue };
-        let origin = former.origin().clone();
-        let mut left = if former.elements().is_empty() {
-            let mut left = Item::section(&origin);
-            put_all(&mut left, former.entries().filter(|(name, _)| !is_changed(name)));
-            left
+        let Some(previous) = existing.take(&kind) else { continue };
+        let origin = previous.origin().clone();
+        let mut remaining = if previous.elements().is_empty() {
+            let mut remaining = Item::section(&origin);
+            put_all(&mut remaining, previous.entries().filter(|(name, _)| !is_changed(name)));
+            remaining
         } else {
-            let names = former.elements().iter().filter_map(Item::as_text);
+            let names = previous.elements().iter().filter_map(Item::as_text);
             Item::texts(&origin, names.filter(|name| !is_changed(name)))
         };
-        if let Some(new) = said.get(&kind) {
+        if let Some(new) = added.get(&kind) {
             if new.elements().is_empty() {
-                put_all(&mut left, new.entries());
+                put_all(&mut remaining, new.entries());
             } else {
-                left = Item::list(&origin, left.elements().iter().chain(new.elements()).cloned());
+                remaining = Item::list(&origin, remaining.elements().iter().chain(new.elements()).cloned());
             }
         }
-        put_unless_empty(&mut known, &kind, left);
+        put_unless_empty(&mut existing, &kind, remaining);
     }
-    for (kind, new) in said.entries() {
-        if known.get(kind).is_none() {
-            known.put(kind, new.clone());
+    for (kind, new) in added.entries() {
+        if existing.get(kind).is_none() {
+            existing.put(kind, new.clone());
         }
     }
-    known
+    existing
 }
 
 #[cfg(test)]
@@ -112,13 +112,13 @@ mod tests {
             "cors": {"origins": "*"},
             "upstream": "a",
         }));
-        let terms = item(json!({
+        let settings = item(json!({
             "request_headers": {"add": {"x-a": "2"}, "remove": ["X-D", "x-e"]},
             "rewrite": {"path": "/b"},
             "cors": "off",
             "auth": {"from": ["basic"]},
         }));
-        add_terms(&mut route, &terms);
+        merge_plugin_settings(&mut route, &settings);
         let expected = item(json!({
             "request_headers": {"set": {"X-B": "1"}, "remove": ["x-c", "X-D", "x-e"], "add": {"x-a": "2"}},
             "rewrite": {"host": "a.test", "path": "/b"},

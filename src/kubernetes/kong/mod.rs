@@ -28,9 +28,9 @@ mod service_annotations;
 mod status;
 mod translate;
 
-pub(crate) use conversion::Terms;
-pub(crate) use merge::add_terms;
+pub(crate) use conversion::KongConfig;
+pub(crate) use merge::merge_plugin_settings;
 pub(crate) use plugins::Restrictions;
 pub(crate) use route_annotations::apply as apply_annotations;
 pub(crate) use status::statuses;
-pub(crate) use translate::read;
+pub(crate) use translate::translate;

@@ -2,33 +2,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::consumers::Callers;
-use super::plugins::{Plugins, Reference};
+use super::consumers::Consumers;
+use super::plugins::{Plugins, PluginRef};
 use crate::resources::ObjectKey;
 
 /// The kind of attachment of a plugin. Kong keeps separate counters for each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Level {
+pub(super) enum PluginLevel {
     Route,
     Service,
-    Everything,
+    Global,
 }
 
 /// The plugins of a rule of a route.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Class {
+pub(super) struct PluginSet {
     pub(super) route: BTreeSet<ObjectKey>,
     pub(super) service: BTreeSet<ObjectKey>,
     /// A referenced plugin is missing or not permitted, and may restrict access.
-    pub(super) lacks: bool,
+    pub(super) is_closed: bool,
     /// The namespace of its routes, if consumers or groups there scope one of its plugins.
     pub(super) namespace: Option<String>,
 }
 
-impl Class {
+impl PluginSet {
     /// Finds protective plugins of one type at one level, of which only one can run, and returns messages about them. A conflict
     /// between access rules closes the class.
-    pub(super) fn check_conflicts(&mut self, plugins: &Plugins, callers: &Callers) -> Vec<String> {
+    pub(super) fn check_conflicts(&mut self, plugins: &Plugins, consumers: &Consumers) -> Vec<String> {
         let mut messages = Vec::new();
         let none = BTreeMap::new();
         for level in [&self.route, &self.service] {
@@ -36,7 +36,7 @@ impl Class {
             let competes = |key: &&ObjectKey| {
                 plugins.protects(key)
                     && plugins.is_active(key, &none)
-                    && callers.on_route(key, self.namespace.as_deref(), &none) == [None]
+                    && consumers.route_scopes(key, self.namespace.as_deref(), &none) == [None]
             };
             for key in level.iter().filter(competes) {
                 let (kind, name) = (plugins.kind(key), &key.1);
@@ -44,7 +44,7 @@ impl Class {
                 if winner == name {
                     continue;
                 }
-                self.lacks |= !plugins.is_limit(key);
+                self.is_closed |= !plugins.is_limit(key);
                 let effect = if plugins.is_limit(key) {
                     "only the first is enforced"
                 } else {
@@ -58,12 +58,12 @@ impl Class {
         messages
     }
 
-    pub(super) fn add(&mut self, references: &[Reference], level: Level) {
+    pub(super) fn add(&mut self, references: &[PluginRef], level: PluginLevel) {
         for reference in references {
             match (reference, level) {
-                (Ok(plugin), Level::Route) => drop(self.route.insert(plugin.clone())),
+                (Ok(plugin), PluginLevel::Route) => drop(self.route.insert(plugin.clone())),
                 (Ok(plugin), _) => drop(self.service.insert(plugin.clone())),
-                (Err(_), _) => self.lacks = true,
+                (Err(_), _) => self.is_closed = true,
             }
         }
     }

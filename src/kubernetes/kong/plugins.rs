@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{ConfigError, yaml};
-use weir_kong::{LIMITING, WATCHING};
+use weir_kong::{LIMIT_PLUGINS, OBSERVABILITY};
 
 use crate::options::Options;
-use crate::resources::spec::core::Texts;
+use crate::resources::spec::core::DataObject;
 use crate::resources::spec::kong::{ConfigSource, Plugin};
-use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, listed, origin};
-use crate::validation::{has_all_addresses, told};
+use crate::resources::{Grants, Kind, Name, ObjectKey, Objects, Problem, array_items, split_list, origin};
+use crate::validation::{has_all_addresses, error_message};
 
 /// By it an object names plugins.
-const NAMED: &str = "konghq.com/plugins";
+const PLUGINS_ANNOTATION: &str = "konghq.com/plugins";
 
 /// Access control plugins that Kong refuses to scope to a consumer, because they identify or select the consumer.
-const AUTHENTICATING: [&str; 13] = [
+const AUTH_PLUGINS: [&str; 13] = [
     "acl",
     "basic-auth",
     "bot-detection",
@@ -34,7 +34,7 @@ const AUTHENTICATING: [&str; 13] = [
 ];
 
 /// Other plugins that restrict requests.
-const RESTRICTING: [&str; 4] = [
+const RESTRICTING_PLUGINS: [&str; 4] = [
     "ip-restriction",
     "request-size-limiting",
     "request-termination",
@@ -42,18 +42,18 @@ const RESTRICTING: [&str; 4] = [
 ];
 
 /// Plugins that only modify requests or responses.
-const TRANSFORMING: [&str; 4] = [
+const TRANSFORMER_PLUGINS: [&str; 4] = [
     "request-transformer",
     "request-transformer-advanced",
     "response-transformer",
     "response-transformer-advanced",
 ];
 
-/// Plugins that neither reject a request nor remove a part of it, in addition to [`WATCHING`].
-const PASSIVE: [&str; 3] = ["correlation-id", "cors", "file-log"];
+/// Plugins that neither reject a request nor remove a part of it, in addition to [`OBSERVABILITY`].
+const PASSIVE_PLUGINS: [&str; 3] = ["correlation-id", "cors", "file-log"];
 
 /// The settings of the rate limiting plugins that define the limits themselves.
-const WINDOWS: [&str; 8] = [
+const WINDOW_SETTINGS: [&str; 8] = [
     "second",
     "minute",
     "hour",
@@ -65,23 +65,23 @@ const WINDOWS: [&str; 8] = [
 ];
 
 /// A plugin that an object names, if it is there and the object may.
-pub(crate) type Reference = Result<ObjectKey, Missing>;
+pub(crate) type PluginRef = Result<ObjectKey, MissingPlugin>;
 
 /// There is none that the object may name.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Missing;
+pub(crate) struct MissingPlugin;
 
 /// All plugins.
 #[derive(Default)]
 pub(crate) struct Plugins {
-    known: BTreeMap<ObjectKey, Known>,
-    broken: BTreeMap<ObjectKey, Problem>,
+    by_key: BTreeMap<ObjectKey, ParsedPlugin>,
+    invalid: BTreeMap<ObjectKey, Problem>,
     /// The settings that were removed from rate limiting plugins, as messages.
-    pub(crate) reduced: Vec<(ObjectKey, String)>,
-    everywhere: Vec<ObjectKey>,
+    pub(crate) dropped_settings: Vec<(ObjectKey, String)>,
+    global: Vec<ObjectKey>,
 }
 
-struct Known {
+struct ParsedPlugin {
     kind: String,
     config: Value,
     is_disabled: bool,
@@ -91,70 +91,70 @@ impl Plugins {
     pub(crate) fn read(objects: &Objects, options: &Options, notes: &mut Vec<String>) -> Self {
         let mut plugins = Self::default();
         for kind in [Kind::KongPlugin, Kind::KongClusterPlugin] {
-            for object in objects.all_flat::<Plugin>(kind, notes) {
+            for object in objects.parse_all_flat::<Plugin>(kind, notes) {
                 let key = (kind, object.name.clone());
-                let config = config(&object.spec, &object.name.namespace, objects);
-                let global = object.metadata.labels.get("global");
-                let is_global = global.is_some_and(|value| value == "true");
+                let config = load_config(&object.spec, &object.name.namespace, objects);
+                let label = object.metadata.labels.get("global");
+                let is_global = label.is_some_and(|value| value == "true");
                 if kind == Kind::KongClusterPlugin
                     && is_global
-                    && options.is_own(&object.metadata.annotations)
+                    && options.manages(&object.metadata.annotations)
                 {
-                    plugins.everywhere.push(key.clone());
+                    plugins.global.push(key.clone());
                 }
                 let config = config.unwrap_or_else(|message| {
                     // A Secret usually holds only Redis credentials, which Weir does not need.
-                    if LIMITING.contains(&&*object.spec.plugin) && object.spec.config.is_object() {
-                        plugins.reduced.push((
+                    if LIMIT_PLUGINS.contains(&&*object.spec.plugin) && object.spec.config.is_object() {
+                        plugins.dropped_settings.push((
                             key.clone(),
                             format!("{message} (`config` is enforced without it)"),
                         ));
                         return object.spec.config.clone();
                     }
                     plugins
-                        .broken
+                        .invalid
                         .insert(key.clone(), Problem::new("Invalid", message));
                     Value::Null
                 });
-                let known = Known {
+                let parsed = ParsedPlugin {
                     kind: object.spec.plugin,
                     config,
                     is_disabled: object.spec.disabled,
                 };
-                plugins.known.insert(key, known);
+                plugins.by_key.insert(key, parsed);
             }
         }
         plugins
     }
 
     /// Those for all requests.
-    pub(crate) fn everywhere(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.everywhere.iter()
+    pub(crate) fn global(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.global.iter()
     }
 
     /// Those whose configuration is not there.
-    pub(crate) fn broken(&self) -> &BTreeMap<ObjectKey, Problem> {
-        &self.broken
+    pub(crate) fn invalid(&self) -> &BTreeMap<ObjectKey, Problem> {
+        &self.invalid
     }
 
     /// What Kong calls the one at `key`.
     pub(crate) fn kind(&self, key: &ObjectKey) -> &str {
-        self.known.get(key).map_or(UNREADABLE, |plugin| &plugin.kind)
+        self.by_key.get(key).map_or(INVALID_PLUGIN, |plugin| &plugin.kind)
     }
 
     /// Whether it is a rate limiting plugin.
     pub(crate) fn is_limit(&self, key: &ObjectKey) -> bool {
-        LIMITING.contains(&self.kind(key))
+        LIMIT_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether it is known to limit or restrict requests.
     pub(crate) fn protects(&self, key: &ObjectKey) -> bool {
-        self.is_limit(key) || self.authenticates(key) || RESTRICTING.contains(&self.kind(key))
+        self.is_limit(key) || self.authenticates(key) || RESTRICTING_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a route may rely on it for protection. That includes transformers, which can remove a trusted header.
     fn may_restrict(&self, key: &ObjectKey) -> bool {
-        let Some(plugin) = self.known.get(key) else {
+        let Some(plugin) = self.by_key.get(key) else {
             return true;
         };
         let config = &plugin.config;
@@ -163,38 +163,38 @@ impl Plugins {
         let allowed = array_items(&config["allow"]).filter_map(Value::as_str);
         let is_harmless = match &*plugin.kind {
             "ip-restriction" => ["deny", "blacklist"].iter().all(is_empty) && has_all_addresses(allowed),
-            kind => WATCHING.contains(&kind) || PASSIVE.contains(&kind),
+            kind => OBSERVABILITY.contains(&kind) || PASSIVE_PLUGINS.contains(&kind),
         };
         !(plugin.is_disabled || is_harmless)
     }
 
     /// Whether it cannot be scoped to a consumer.
     pub(crate) fn authenticates(&self, key: &ObjectKey) -> bool {
-        AUTHENTICATING.contains(&self.kind(key))
+        AUTH_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a consumer's reference may remove it for the other clients of a route. Any other type may restrict access.
     pub(crate) fn is_scopable(&self, key: &ObjectKey) -> bool {
-        self.is_limit(key) || TRANSFORMING.contains(&self.kind(key))
+        self.is_limit(key) || TRANSFORMER_PLUGINS.contains(&self.kind(key))
     }
 
     /// Whether a plugin treats unauthenticated clients as the consumer with this name or ID.
     pub(crate) fn is_anonymous(&self, consumer: &str) -> bool {
-        let mut configs = self.known.values().map(|plugin| &plugin.config);
+        let mut configs = self.by_key.values().map(|plugin| &plugin.config);
         !consumer.is_empty() && configs.any(|config| config["anonymous"] == consumer)
     }
 
     /// Whether it takes effect. One that does not must not override a plugin of the same type at a wider scope.
-    pub(crate) fn is_active(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> bool {
-        let is_disabled = self.known.get(key).is_some_and(|plugin| plugin.is_disabled);
-        !(is_disabled || broken.contains_key(key) && self.is_limit(key))
+    pub(crate) fn is_active(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> bool {
+        let is_disabled = self.by_key.get(key).is_some_and(|plugin| plugin.is_disabled);
+        !(is_disabled || invalid.contains_key(key) && self.is_limit(key))
     }
 
     /// Removes the settings that `errors` name from a rate limiting plugin, or else all but its windows. Returns false if it is
     /// another type of plugin, or if nothing could be removed.
-    pub(crate) fn reduce(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
+    pub(crate) fn drop_invalid_settings(&mut self, key: &ObjectKey, errors: &[&ConfigError]) -> bool {
         let is_limit = self.is_limit(key);
-        let plugin = self.known.get_mut(key).filter(|_| is_limit);
+        let plugin = self.by_key.get_mut(key).filter(|_| is_limit);
         let Some(config) = plugin.and_then(|plugin| plugin.config.as_object_mut()) else {
             return false;
         };
@@ -207,28 +207,28 @@ impl Plugins {
         }
         let mut effect = "the plugin is enforced without this setting";
         if config.len() == before {
-            config.retain(|setting, _| WINDOWS.contains(&&**setting));
+            config.retain(|setting, _| WINDOW_SETTINGS.contains(&&**setting));
             effect = "the plugin's windows are enforced with default settings";
         }
-        let is_reduced = config.len() < before && config.keys().any(|setting| WINDOWS.contains(&&**setting));
+        let is_reduced = config.len() < before && config.keys().any(|setting| WINDOW_SETTINGS.contains(&&**setting));
         if is_reduced {
-            let messages = errors.iter().map(|error| format!("{} ({effect})", told(error)));
-            self.reduced
+            let messages = errors.iter().map(|error| format!("{} ({effect})", error_message(error)));
+            self.dropped_settings
                 .extend(messages.map(|message| (key.clone(), message)));
         }
         is_reduced
     }
 
     /// As an element of `plugins`. One that is broken limits nobody, or lets nobody in.
-    pub(crate) fn to_item(&self, key: &ObjectKey, broken: &BTreeMap<ObjectKey, Problem>) -> Item {
+    pub(crate) fn to_item(&self, key: &ObjectKey, invalid: &BTreeMap<ObjectKey, Problem>) -> Item {
         let mut item = Item::section(&origin(key.0, &key.1));
-        let Some(plugin) = self.known.get(key) else {
+        let Some(plugin) = self.by_key.get(key) else {
             return item;
         };
-        let is_broken = broken.contains_key(key);
+        let is_broken = invalid.contains_key(key);
         let closes_routes = is_broken && !self.is_limit(key);
-        item.set("name", if closes_routes { UNREADABLE } else { &plugin.kind });
-        item.set("enabled", self.is_active(key, broken));
+        item.set("name", if closes_routes { INVALID_PLUGIN } else { &plugin.kind });
+        item.set("enabled", self.is_active(key, invalid));
         if !is_broken && plugin.config.is_object() {
             item.put("config", Item::of_json(&origin(key.0, &key.1), &plugin.config));
         }
@@ -236,51 +236,51 @@ impl Plugins {
     }
 
     /// Those that `referrer` names in its `annotations`.
-    pub(crate) fn named_by(
+    pub(crate) fn resolve_annotation(
         &self,
         referrer: &ObjectKey,
         annotations: &BTreeMap<String, String>,
         grants: &Grants,
-        differences: &mut Vec<(ObjectKey, String)>,
-    ) -> Vec<Reference> {
-        let named = annotations.get(NAMED).map(String::as_str);
-        self.named(referrer, named.unwrap_or_default(), grants, differences)
+        warnings: &mut Vec<(ObjectKey, String)>,
+    ) -> Vec<PluginRef> {
+        let named = annotations.get(PLUGINS_ANNOTATION).map(String::as_str);
+        self.resolve_list(referrer, named.unwrap_or_default(), grants, warnings)
     }
 
     /// Those that the Service called `name` names.
-    pub(crate) fn of_service(
+    pub(crate) fn resolve_service(
         &self,
         name: &Name,
         objects: &Objects,
         grants: &Grants,
-        differences: &mut Vec<(ObjectKey, String)>,
-    ) -> Vec<Reference> {
+        warnings: &mut Vec<(ObjectKey, String)>,
+    ) -> Vec<PluginRef> {
         let metadata = objects.metadata(Kind::Service, name).unwrap_or_default();
         let referrer = (Kind::Service, name.clone());
-        self.named_by(&referrer, &metadata.annotations, grants, differences)
+        self.resolve_annotation(&referrer, &metadata.annotations, grants, warnings)
     }
 
     /// Reads `NAME, NAMESPACE:NAME`. What has no namespace is beside the object, or in none.
-    pub(crate) fn named(
+    pub(crate) fn resolve_list(
         &self,
         referrer: &ObjectKey,
         text: &str,
         grants: &Grants,
-        differences: &mut Vec<(ObjectKey, String)>,
-    ) -> Vec<Reference> {
+        warnings: &mut Vec<(ObjectKey, String)>,
+    ) -> Vec<PluginRef> {
         let (kind, Name { namespace, .. }) = referrer;
         let reference = |name: &str| {
-            let (of, plugin) = name.split_once(':').unwrap_or((namespace, name));
-            let own = (Kind::KongPlugin, Name::new(of, plugin));
+            let (plugin_namespace, plugin) = name.split_once(':').unwrap_or((namespace, name));
+            let own = (Kind::KongPlugin, Name::new(plugin_namespace, plugin));
             let shared = (Kind::KongClusterPlugin, Name::new("", plugin));
-            let message = if !self.known.contains_key(&own) {
-                if !name.contains(':') && self.known.contains_key(&shared) {
+            let message = if !self.by_key.contains_key(&own) {
+                if !name.contains(':') && self.by_key.contains_key(&shared) {
                     return Ok(shared);
                 }
                 format!(
                     "KongPlugin `{name}` not found; it may restrict access, so requests are rejected with 503"
                 )
-            } else if grants.permit((*kind, namespace), Kind::KongPlugin, &own.1) {
+            } else if grants.permits((*kind, namespace), Kind::KongPlugin, &own.1) {
                 return Ok(own);
             } else {
                 let kind = kind.resource().kind;
@@ -288,10 +288,10 @@ impl Plugins {
                     "no ReferenceGrant allows {kind} resources in namespace `{namespace}` to reference KongPlugin `{name}`; requests are rejected with 503"
                 )
             };
-            differences.push((referrer.clone(), message));
-            Err(Missing)
+            warnings.push((referrer.clone(), message));
+            Err(MissingPlugin)
         };
-        listed(text).map(reference).collect()
+        split_list(text).map(reference).collect()
     }
 }
 
@@ -312,21 +312,21 @@ impl Restrictions {
     }
 
     /// Whether the `annotations` of `referrer` name such a plugin, or a missing one.
-    pub(crate) fn apply_to(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
+    pub(crate) fn is_restricted(&self, referrer: &ObjectKey, annotations: &BTreeMap<String, String>) -> bool {
         let Self { plugins, grants } = self;
-        self.has_any(&plugins.named_by(referrer, annotations, grants, &mut Vec::new()))
+        self.any_restricts(&plugins.resolve_annotation(referrer, annotations, grants, &mut Vec::new()))
     }
 
     /// The same for the Service `name`.
-    pub(crate) fn apply_to_service(&self, name: &Name, objects: &Objects) -> bool {
+    pub(crate) fn is_service_restricted(&self, name: &Name, objects: &Objects) -> bool {
         let Self { plugins, grants } = self;
-        self.has_any(&plugins.of_service(name, objects, grants, &mut Vec::new()))
+        self.any_restricts(&plugins.resolve_service(name, objects, grants, &mut Vec::new()))
     }
 
-    fn has_any(&self, references: &[Reference]) -> bool {
+    fn any_restricts(&self, references: &[PluginRef]) -> bool {
         references.iter().any(|reference| match reference {
             Ok(key) => self.plugins.may_restrict(key),
-            Err(Missing) => true,
+            Err(MissingPlugin) => true,
         })
     }
 }
@@ -338,11 +338,11 @@ const SECRET_BOUNDS: yaml::Bounds = yaml::Bounds {
 };
 
 /// What a plugin is to do, of which parts may stand in Secrets.
-fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, String> {
+fn load_config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, String> {
     let secret = |source: &ConfigSource| {
         let reference = &source.secret_key_ref;
         let name = source.secret(namespace);
-        let texts = objects.read::<Texts>(Kind::Secret, &name);
+        let texts = objects.parse::<DataObject>(Kind::Secret, &name);
         let texts = texts.ok_or_else(|| format!("Secret `{name}` not found"))?;
         let key = &reference.key;
         if !texts.data.contains_key(key) {
@@ -364,7 +364,7 @@ fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, 
     };
     for patch in &plugin.config_patches {
         let value = secret(&patch.value_from)?;
-        if !put(&mut config, &patch.path, value) {
+        if !set_at_pointer(&mut config, &patch.path, value) {
             return Err(format!("invalid path `{}` in `configPatches`", patch.path));
         }
     }
@@ -372,17 +372,17 @@ fn config(plugin: &Plugin, namespace: &str, objects: &Objects) -> Result<Value, 
 }
 
 /// Puts `value` where the JSON pointer `path` leads (RFC 6901), and makes what is missing on the way.
-fn put(root: &mut Value, path: &str, value: Value) -> bool {
-    let mut place = root;
+fn set_at_pointer(root: &mut Value, path: &str, value: Value) -> bool {
+    let mut target = root;
     if !path.is_empty() && !path.starts_with('/') {
         return false;
     }
     for step in path.split('/').skip(1) {
         let step = step.replace("~1", "/").replace("~0", "~");
-        if place.is_null() {
-            *place = Value::Object(serde_json::Map::new());
+        if target.is_null() {
+            *target = Value::Object(serde_json::Map::new());
         }
-        place = match place {
+        target = match target {
             Value::Object(entries) => entries.entry(step).or_insert(Value::Null),
             Value::Array(elements) => {
                 let at = if step == "-" {
@@ -401,12 +401,12 @@ fn put(root: &mut Value, path: &str, value: Value) -> bool {
             _ => return false,
         };
     }
-    *place = value;
+    *target = value;
     true
 }
 
 /// The plugin name that replaces an invalid plugin. Like any unknown plugin, it closes its routes.
-pub(super) const UNREADABLE: &str = "unreadable";
+pub(super) const INVALID_PLUGIN: &str = "unreadable";
 
 #[cfg(test)]
 mod tests {
@@ -431,9 +431,9 @@ mod tests {
             ("/redis/host/a", None),
             ("redis", None),
         ] {
-            let mut config = json!({"redis": {"host": "a"}, "list": [1]});
-            let is_put = put(&mut config, path, json!(7));
-            assert_eq!(is_put.then_some(config), expected, "{path}");
+            let mut load_config = json!({"redis": {"host": "a"}, "list": [1]});
+            let is_put = set_at_pointer(&mut load_config, path, json!(7));
+            assert_eq!(is_put.then_some(load_config), expected, "{path}");
         }
     }
 }

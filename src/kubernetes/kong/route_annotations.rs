@@ -10,8 +10,8 @@ use weir_config::{Origin, Pattern};
 
 use super::service_annotations;
 use crate::document::section_of;
-use crate::resources::{Hostname, Kind, listed, unsupported, with_prefix};
-use crate::route_model::{Action, Compared, Match, Path, Route, Rule};
+use crate::resources::{Hostname, Kind, split_list, unsupported, with_prefix};
+use crate::route_model::{Action, ValueMatch, Match, Path, Route, Rule};
 use crate::validation::dry_run;
 
 const PREFIX: &str = "konghq.com/";
@@ -32,25 +32,25 @@ pub(crate) fn apply(route: &mut Route<'_>) {
     let own = with_prefix(all, PREFIX);
     let is_ingress = route.kind == Kind::Ingress;
     route
-        .notes
-        .extend(own.iter().filter_map(|(key, value)| note(key, value, is_ingress)));
-    let hosts = hosts(&own, &route.hostnames, &mut route.notes).map(|hosts| route.hostnames = hosts);
+        .warnings
+        .extend(own.iter().filter_map(|(key, value)| annotation_warning(key, value, is_ingress)));
+    let hosts = route_hosts(&own, &route.hostnames, &mut route.warnings).map(|hosts| route.hostnames = hosts);
     let is = |key, value: &str| own.get(key).is_some_and(|text| text.eq_ignore_ascii_case(value));
     for rule in &mut route.rules {
         match hosts
             .clone()
-            .and_then(|()| narrowed(&own, &rule.matches, &origin))
+            .and_then(|()| narrow_matches(&own, &rule.matches, &origin))
         {
             Ok(matches) => rule.matches = matches,
             Err(problem) => {
-                rule.action = Action::failing(UNAVAILABLE);
-                rule.broken = Some(unsupported(format!("{problem}; requests are rejected with 503")));
+                rule.action = Action::error(UNAVAILABLE);
+                rule.problem = Some(unsupported(format!("{problem}; requests are rejected with 503")));
                 continue;
             }
         }
         // An Ingress strips its path together with its other rewrites.
         if is("strip-path", "true") && !is_ingress {
-            route.notes.extend(strip_path(rule, &origin));
+            route.warnings.extend(strip_path(rule, &origin));
         }
         let preserves_host = !is("preserve-host", "false");
         service_annotations::apply(rule, preserves_host, &origin);
@@ -64,7 +64,7 @@ pub(crate) fn apply(route: &mut Route<'_>) {
 }
 
 /// The note for an annotation that does not work exactly as in Kong.
-fn note(key: &str, value: &str, is_ingress: bool) -> Option<String> {
+fn annotation_warning(key: &str, value: &str, is_ingress: bool) -> Option<String> {
     let effect = match (key, &*value.to_ascii_lowercase()) {
         ("plugins" | "tags" | "methods" | "host-aliases" | "headers-separator", _)
         | ("strip-path" | "preserve-host", "true" | "false")
@@ -74,7 +74,7 @@ fn note(key: &str, value: &str, is_ingress: bool) -> Option<String> {
         | ("regex-priority", "0") => return None,
         ("rewrite" | "regex-prefix", _) if is_ingress => return None,
         _ if key.starts_with("headers.") => return None,
-        ("protocols", protocols) if listed(protocols).any(|one| matches!(one, "https" | "grpcs" | "wss")) => {
+        ("protocols", protocols) if split_list(protocols).any(|one| matches!(one, "https" | "grpcs" | "wss")) => {
             return None;
         }
         ("protocols", _) => "does not exclude HTTPS: the route also matches HTTPS requests",
@@ -92,7 +92,7 @@ fn note(key: &str, value: &str, is_ingress: bool) -> Option<String> {
 }
 
 /// Applies `host-aliases` and `snis` to the hostnames of a route.
-fn hosts(
+fn route_hosts(
     annotations: &Annotations<'_>,
     own: &[Hostname],
     notes: &mut Vec<String>,
@@ -101,8 +101,8 @@ fn hosts(
     if let Some(aliases) = annotations.get("host-aliases") {
         // As in Kong, a route without hosts then matches only its aliases.
         hosts.retain(|host| *host != Hostname::Any);
-        for text in listed(aliases) {
-            match Hostname::read(text) {
+        for text in split_list(aliases) {
+            match Hostname::parse(text) {
                 Some(alias) => hosts.push(alias),
                 None => notes.push(format!(
                     "`{PREFIX}host-aliases`: invalid hostname `{text}`; it is not matched"
@@ -115,11 +115,11 @@ fn hosts(
     }
     if let Some(names) = annotations.get("snis") {
         let read =
-            |text| Hostname::read(text).ok_or_else(|| format!("`{PREFIX}snis`: invalid hostname `{text}`"));
-        let names = listed(names).map(read).collect::<Result<Vec<_>, _>>()?;
+            |text| Hostname::parse(text).ok_or_else(|| format!("`{PREFIX}snis`: invalid hostname `{text}`"));
+        let names = split_list(names).map(read).collect::<Result<Vec<_>, _>>()?;
         let shared = hosts
             .iter()
-            .flat_map(|host| names.iter().filter_map(|name| host.shared(name)));
+            .flat_map(|host| names.iter().filter_map(|name| host.intersection(name)));
         hosts = shared.cloned().collect();
         if hosts.is_empty() {
             return Err(format!("`{PREFIX}snis` matches none of the route's hostnames"));
@@ -129,7 +129,7 @@ fn hosts(
 }
 
 /// Intersects the matches of a rule with `methods` and `headers.*`.
-fn narrowed(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Result<Vec<Match>, String> {
+fn narrow_matches(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Result<Vec<Match>, String> {
     let mut matches = own.to_vec();
     let mut applied = Vec::new();
     let separator = annotations.get("headers-separator").copied().unwrap_or(",");
@@ -156,7 +156,7 @@ fn narrowed(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Re
     }
     let mut seen = BTreeSet::new();
     matches.retain(|one| seen.insert(one.clone()));
-    let problems = dry_run::problems(&Action::failing(UNAVAILABLE).judged(&matches, origin));
+    let problems = dry_run::problems(&Action::error(UNAVAILABLE).dry_run_routes(&matches, origin));
     match problems.into_iter().flatten().next() {
         Some(problem) => Err(format!("failed to apply {}: {problem}", applied.join(", "))),
         None => Ok(matches),
@@ -167,7 +167,7 @@ fn narrowed(annotations: &Annotations<'_>, own: &[Match], origin: &Origin) -> Re
 fn with_methods(matches: &[Match], methods: &str) -> Vec<Match> {
     let methods = methods.to_ascii_uppercase();
     // Weir forwards neither of these two.
-    let methods = listed(&methods).filter(|method| !matches!(*method, "TRACE" | "CONNECT"));
+    let methods = split_list(&methods).filter(|method| !matches!(*method, "TRACE" | "CONNECT"));
     let methods: BTreeSet<_> = methods.collect();
     let restricted = matches.iter().flat_map(|one| {
         let shared = methods
@@ -192,12 +192,12 @@ fn with_header(matches: Vec<Match>, name: &str, values: &[&str]) -> Result<Vec<M
         match one.headers.get(name) {
             None => {
                 one.headers
-                    .insert(name.to_owned(), Compared::Regex(pattern.as_str().to_owned()));
+                    .insert(name.to_owned(), ValueMatch::Regex(pattern.as_str().to_owned()));
                 restricted.push(one);
             }
-            Some(Compared::Exact(value)) if pattern.matches(value.as_bytes()) => restricted.push(one),
-            Some(Compared::Exact(_)) => {}
-            Some(Compared::Regex(_)) => {
+            Some(ValueMatch::Exact(value)) if pattern.matches(value.as_bytes()) => restricted.push(one),
+            Some(ValueMatch::Exact(_)) => {}
+            Some(ValueMatch::Regex(_)) => {
                 return Err("cannot be combined with a regular expression for the same header".to_owned());
             }
         }
@@ -234,7 +234,7 @@ fn header_pattern(values: &[&str]) -> Result<Pattern, String> {
 /// Removes the matched path before forwarding. Returns a note if that is not possible.
 fn strip_path(rule: &mut Rule, origin: &Origin) -> Option<String> {
     let all = |test: fn(&Path) -> bool| rule.matches.iter().all(|one| test(&one.path));
-    let keys = &mut rule.action.filters.upstream;
+    let keys = &mut rule.action.filters.forward;
     let changes_path = |item: &Item| item.get("prefix").or(item.get("path")).is_some();
     let is_rewritten = keys
         .iter()
@@ -265,7 +265,7 @@ fn plain_http_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u
     };
     let allows_plain = annotations
         .get("protocols")
-        .map_or(!is_forced, |protocols| listed(protocols).any(is_plain));
+        .map_or(!is_forced, |protocols| split_list(protocols).any(is_plain));
     let status = annotations
         .get("https-redirect-status-code")
         .and_then(|text| text.parse().ok());
@@ -276,14 +276,14 @@ fn plain_http_status(annotations: &Annotations<'_>, is_forced: bool) -> Option<u
 /// Precedes each of `rules` with one that answers its plain HTTP requests with `status`.
 fn require_https(rules: &mut Vec<Rule>, (status, suffix): (u16, &str), origin: &Origin) {
     rules.retain(|rule| !rule.is_for_plain_http());
-    let mut action = Action::failing(status);
+    let mut action = Action::error(status);
     if status != UPGRADE_REQUIRED {
-        action = Action::redirecting(section_of(origin, &[("scheme", &"https"), ("status", &status)]));
+        action = Action::redirect(section_of(origin, &[("scheme", &"https"), ("status", &status)]));
     }
     for rule in std::mem::take(rules) {
         let plain = rule.matches.iter().filter(|one| !one.path.is_acme_challenge());
         let plain: Vec<_> = plain.map(Match::for_plain_http).collect();
-        if !plain.is_empty() && rule.broken.is_none() {
+        if !plain.is_empty() && rule.problem.is_none() {
             rules.push(Rule::new(
                 format!("{}{suffix}", rule.label),
                 plain,

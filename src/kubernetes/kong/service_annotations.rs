@@ -29,21 +29,21 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
     if !wanted.is_empty() {
         let message =
             format!("the Services of a rule must have the same `{PREFIX}path` and `{PREFIX}host-header`");
-        return rule.refuse(unsupported(message));
+        return rule.reject(unsupported(message));
     }
     if !path.is_empty() {
         prepend_path(rule, &path, origin);
     }
     let filters = &mut rule.action.filters;
     let has_host = filters
-        .upstream
+        .forward
         .iter()
         .any(|(key, item)| *key == "rewrite" && item.get("host").is_some());
     match host {
         _ if preserves_host || has_host => {}
         Some(host) => filters.rewrite(origin).set("host", host),
         None => filters
-            .upstream
+            .forward
             .push(("preserve_host", Item::text(origin, false))),
     }
 }
@@ -51,8 +51,8 @@ pub(crate) fn apply(rule: &mut Rule, preserves_host: bool, origin: &Origin) {
 /// Prepends `base` to the path that the rule would otherwise forward.
 fn prepend_path(rule: &mut Rule, base: &str, origin: &Origin) {
     let filters = &mut rule.action.filters;
-    let strips = filters.upstream.iter().any(|(key, _)| *key == "strip_prefix");
-    filters.upstream.retain(|(key, _)| *key != "strip_prefix");
+    let strips = filters.forward.iter().any(|(key, _)| *key == "strip_prefix");
+    filters.forward.retain(|(key, _)| *key != "strip_prefix");
     let rewrite = filters.rewrite(origin);
     let text = |rewrite: &Item, key| text_at(rewrite, key).map(str::to_owned);
     let literal = base.replace('$', "$$");

@@ -13,5 +13,5 @@ pub(crate) mod schema;
 mod scope;
 mod status;
 
-pub(crate) use policies::Limits;
-pub(crate) use scope::Reached;
+pub(crate) use policies::LimitPolicies;
+pub(crate) use scope::PolicyEffects;

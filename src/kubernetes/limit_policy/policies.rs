@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use weir_config::document::Item;
-use weir_config::rule_of_object;
+use weir_config::rule_from_object;
 
 use crate::document::text_at;
 use crate::gateway_api::Listener;
@@ -11,11 +11,11 @@ use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Object, Objects, is_alphanumeric_or, origin};
 use crate::route_model::Route;
-use crate::route_table::Attached;
+use crate::route_table::PolicyTargetId;
 use crate::validation::is_enforcing;
 
 /// The kinds of objects that limits are attached to.
-const TARGETS: [Kind; 5] = [
+const TARGET_KINDS: [Kind; 5] = [
     Kind::Gateway,
     Kind::HttpRoute,
     Kind::GrpcRoute,
@@ -27,22 +27,22 @@ const TARGETS: [Kind; 5] = [
 const LABEL_BYTES_MAX: usize = 190;
 
 /// All policies.
-pub(crate) struct Limits<'o> {
+pub(crate) struct LimitPolicies<'o> {
     pub(super) policies: Vec<Policy<'o>>,
     /// The policies of each object, or of its named section.
-    attached: HashMap<(Kind, Name, Option<String>), BTreeSet<Attached>>,
+    by_target: HashMap<(Kind, Name, Option<String>), BTreeSet<PolicyTargetId>>,
 }
 
 /// One LimitPolicy.
 pub(super) struct Policy<'o> {
     pub(super) object: Object<'o, LimitPolicySpec>,
-    pub(super) rules: Vec<Rule>,
+    pub(super) rules: Vec<PolicyRule>,
     /// The invalid parts and their effects.
     pub(super) problems: Vec<String>,
 }
 
 /// One rule, without its scope.
-pub(super) struct Rule {
+pub(super) struct PolicyRule {
     /// Its name in the policy, or its index.
     pub(super) label: String,
     /// `None` if no part of it is valid.
@@ -53,53 +53,53 @@ pub(super) struct Rule {
     pub(super) is_default: bool,
 }
 
-impl<'o> Limits<'o> {
+impl<'o> LimitPolicies<'o> {
     pub(crate) fn read(objects: &'o Objects, notes: &mut Vec<String>) -> Self {
         let mut attached = HashMap::<_, BTreeSet<_>>::new();
         let mut policies = Vec::new();
-        for object in objects.all::<LimitPolicySpec>(Kind::LimitPolicy, notes) {
+        for object in objects.parse_all::<LimitPolicySpec>(Kind::LimitPolicy, notes) {
             for (index, target) in object.spec.target_refs.iter().enumerate() {
-                if let Some(kind) = kind_of(target) {
+                if let Some(kind) = target_kind(target) {
                     let name = Name::new(&*object.name.namespace, &*target.name);
-                    let place = (kind, name, target.section_name.clone());
-                    attached.entry(place).or_default().insert((policies.len(), index));
+                    let key = (kind, name, target.section_name.clone());
+                    attached.entry(key).or_default().insert((policies.len(), index));
                 }
             }
             policies.push(Policy::new(object));
         }
-        Self { policies, attached }
+        Self { policies, by_target: attached }
     }
 
     /// Returns the policies of `listener` of `gateway`. A `sectionName` never selects a listener of a `ListenerSet`.
-    pub(crate) fn of_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<Attached> {
-        let section = self.at(Kind::Gateway, gateway, Some(&listener.name));
-        let whole = self.at(Kind::Gateway, gateway, None);
+    pub(crate) fn for_listener(&self, gateway: &Name, listener: &Listener) -> BTreeSet<PolicyTargetId> {
+        let section = self.for_target(Kind::Gateway, gateway, Some(&listener.name));
+        let whole = self.for_target(Kind::Gateway, gateway, None);
         whole.chain(section.filter(|_| listener.set.is_none())).collect()
     }
 
     /// Whether a policy that can reject a request targets the Ingress `route`, one of its paths or one of its Services.
     pub(crate) fn has_policy_for(&self, route: &Route<'_>) -> bool {
         let sections = route.rules.iter().map(|rule| Some(&*rule.label)).chain([None]);
-        let of_route = sections.flat_map(|section| self.at(route.kind, route.name, section));
+        let of_route = sections.flat_map(|section| self.for_target(route.kind, route.name, section));
         let of_services = route
             .services
             .iter()
-            .flat_map(|service| self.at(Kind::Service, service, None));
+            .flat_map(|service| self.for_target(Kind::Service, service, None));
         let mut rules = of_route
             .chain(of_services)
             .flat_map(|(policy, _)| &self.policies[policy].rules);
         rules.any(|rule| rule.item.as_ref().is_some_and(is_enforcing))
     }
 
-    pub(super) fn at(
+    pub(super) fn for_target(
         &self,
         kind: Kind,
         name: &Name,
         section: Option<&str>,
-    ) -> impl Iterator<Item = Attached> + '_ {
+    ) -> impl Iterator<Item = PolicyTargetId> + '_ {
         // Avoids allocations for thousands of routes if there are no policies.
-        let place = (!self.attached.is_empty()).then(|| (kind, name.clone(), section.map(str::to_owned)));
-        let attached = place.and_then(|place| self.attached.get(&place));
+        let key = (!self.by_target.is_empty()).then(|| (kind, name.clone(), section.map(str::to_owned)));
+        let attached = key.and_then(|key| self.by_target.get(&key));
         attached.into_iter().flatten().copied()
     }
 }
@@ -111,7 +111,7 @@ impl<'o> Policy<'o> {
         let mut taken = BTreeSet::new();
         let mut problems = Vec::new();
         let rules = object.spec.rules.iter().enumerate().map(|(index, value)| {
-            let mut item = rule_of_object(&origin, value);
+            let mut item = rule_from_object(&origin, value);
             let label = text_at(&item, "name");
             let mut label = label.map_or_else(|| index.to_string(), str::to_owned);
             let is_plain = is_alphanumeric_or(&label, "-_.");
@@ -134,7 +134,7 @@ impl<'o> Policy<'o> {
                     ));
                 }
             }
-            Rule {
+            PolicyRule {
                 label,
                 is_default: is_default.is_some_and(|item| item.as_text() == Some("true")),
                 item: Some(item),
@@ -155,10 +155,10 @@ impl<'o> Policy<'o> {
     }
 }
 
-pub(super) fn kind_of(target: &PolicyTarget) -> Option<Kind> {
+pub(super) fn target_kind(target: &PolicyTarget) -> Option<Kind> {
     let is_meant = |kind: &Kind| {
         let resource = kind.resource();
         resource.group == target.group && resource.kind == target.kind
     };
-    TARGETS.into_iter().find(is_meant)
+    TARGET_KINDS.into_iter().find(is_meant)
 }

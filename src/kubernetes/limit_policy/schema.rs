@@ -8,9 +8,9 @@ use weir_config::{Pattern, rule_object_schema};
 
 use crate::resources::{GATEWAY_API, array_items};
 
-const WRONG_GROUP: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
-const SERVICE_SECTION: &str = "sectionName is not supported for Services";
-const DUPLICATE_NAME: &str = "rule names must be unique";
+const WRONG_GROUP_ERROR: &str = "group must be gateway.networking.k8s.io for Gateways and routes, networking.k8s.io for Ingresses, and empty for Services";
+const SERVICE_SECTION_ERROR: &str = "sectionName is not supported for Services";
+const DUPLICATE_NAME_ERROR: &str = "rule names must be unique";
 
 /// The OpenAPI schema of `spec`.
 pub(crate) fn spec_schema() -> Value {
@@ -36,13 +36,13 @@ pub(crate) fn spec_schema() -> Value {
     target["x-kubernetes-validations"] = json!([
         {
             "rule": "(has(self.group) ? self.group : '') == (self.kind == 'Service' ? '' : self.kind == 'Ingress' ? 'networking.k8s.io' : 'gateway.networking.k8s.io')",
-            "message": WRONG_GROUP,
+            "message": WRONG_GROUP_ERROR,
         },
-        {"rule": "self.kind != 'Service' || !has(self.sectionName)", "message": SERVICE_SECTION},
+        {"rule": "self.kind != 'Service' || !has(self.sectionName)", "message": SERVICE_SECTION_ERROR},
     ]);
     let unique_names = json!([{
         "rule": "self.all(a, !has(a.name) || self.exists_one(b, has(b.name) && b.name == a.name))",
-        "message": DUPLICATE_NAME,
+        "message": DUPLICATE_NAME_ERROR,
     }]);
     json!({
         "type": "object",
@@ -58,31 +58,31 @@ pub(crate) fn spec_schema() -> Value {
 pub(crate) fn validate(spec: &Value) -> Result<(), String> {
     static SCHEMA: LazyLock<Value> = LazyLock::new(spec_schema);
     let rejected =
-        |(place, problem): (String, String)| format!("the API server rejects `{place}`: {problem}");
-    conforms(spec, &SCHEMA, "spec")
-        .and_then(|()| meets_expressions(spec))
+        |(path, problem): (String, String)| format!("the API server rejects `{path}`: {problem}");
+    check_schema(spec, &SCHEMA, "spec")
+        .and_then(|()| check_cel_rules(spec))
         .map_err(rejected)
 }
 
 /// Checks `value` against the keywords that [`spec_schema`] uses. An error has the place and the problem.
-fn conforms(value: &Value, schema: &Value, place: &str) -> Result<(), (String, String)> {
+fn check_schema(value: &Value, schema: &Value, path: &str) -> Result<(), (String, String)> {
     if let Some(problem) = problem(value, schema) {
-        return Err((place.to_owned(), problem));
+        return Err((path.to_owned(), problem));
     }
     if schema["type"].is_null() {
         return Ok(());
     }
     for (index, item) in array_items(value).enumerate() {
-        conforms(item, &schema["items"], &format!("{place}[{index}]"))?;
+        check_schema(item, &schema["items"], &format!("{path}[{index}]"))?;
     }
     for (key, field) in value.as_object().into_iter().flatten() {
-        let place = format!("{place}.{key}");
+        let path = format!("{path}.{key}");
         match schema["properties"]
             .get(key)
             .or(schema.get("additionalProperties"))
         {
-            Some(schema) => conforms(field, schema, &place)?,
-            None => return Err((place, "unknown field".to_owned())),
+            Some(schema) => check_schema(field, schema, &path)?,
+            None => return Err((path, "unknown field".to_owned())),
         }
     }
     Ok(())
@@ -132,12 +132,12 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
         .as_f64()
         .or(length.and_then(|length| json!(length).as_f64()));
     let bound = |keys: [&str; 3]| keys.into_iter().find_map(|key| schema[key].as_f64());
-    let what = if value.is_number() { "it" } else { "its length" };
+    let subject = if value.is_number() { "it" } else { "its length" };
     if let Some(least) = bound(["minimum", "minItems", "minLength"]).filter(|least| size < Some(*least)) {
-        return Some(format!("{what} must be at least {least}"));
+        return Some(format!("{subject} must be at least {least}"));
     }
     if let Some(most) = bound(["maximum", "maxItems", "maxLength"]).filter(|most| size > Some(*most)) {
-        return Some(format!("{what} must be at most {most}"));
+        return Some(format!("{subject} must be at most {most}"));
     }
     let (pattern, text) = (
         Pattern::try_new(schema["pattern"].as_str()?).ok()?,
@@ -147,7 +147,7 @@ fn problem(value: &Value, schema: &Value) -> Option<String> {
 }
 
 /// The equivalent of the CEL expressions in [`spec_schema`].
-fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
+fn check_cel_rules(spec: &Value) -> Result<(), (String, String)> {
     for (index, target) in array_items(&spec["targetRefs"]).enumerate() {
         let group = match target["kind"].as_str() {
             Some("Service") => "",
@@ -155,9 +155,9 @@ fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
             _ => GATEWAY_API,
         };
         let problem = if target["group"].as_str().unwrap_or_default() != group {
-            WRONG_GROUP
+            WRONG_GROUP_ERROR
         } else if group.is_empty() && !target["sectionName"].is_null() {
-            SERVICE_SECTION
+            SERVICE_SECTION_ERROR
         } else {
             continue;
         };
@@ -169,6 +169,6 @@ fn meets_expressions(spec: &Value) -> Result<(), (String, String)> {
         .all(|name| names.insert(name))
     {
         true => Ok(()),
-        false => Err(("spec.rules".to_owned(), DUPLICATE_NAME.to_owned())),
+        false => Err(("spec.rules".to_owned(), DUPLICATE_NAME_ERROR.to_owned())),
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::policies::{Limits, Policy, kind_of};
-use super::scope::Reached;
+use super::policies::{LimitPolicies, Policy, target_kind};
+use super::scope::PolicyEffects;
 use crate::gateway_api::Gateway;
 use crate::options::Options;
-use crate::report::{ANCESTORS_MAX, Condition, Entry, Gaps, Status, shared_status};
+use crate::report::{ANCESTORS_MAX, Condition, StatusEntry, UnenforcedSet, Status, shared_status};
 use crate::resources::spec::gateway::PolicyTarget;
 use crate::resources::spec::limit_policy::LimitPolicySpec;
 use crate::resources::{Kind, Name, Object, Objects, Problem, array_items};
@@ -20,11 +20,11 @@ fn policy_status(
     entries: impl Iterator<Item = (Value, Vec<Condition>, bool)>,
     options: &Options,
 ) -> Option<Status<Value>> {
-    let known = policy.status.to_value();
+    let current = policy.status.to_value();
 
     // With several Weir releases in a cluster, the one that enforces the policy for a target reports on it alone.
     let is_enforced_by_another = |reference: &Value| {
-        let mut ancestors = array_items(&known["ancestors"]);
+        let mut ancestors = array_items(&current["ancestors"]);
         ancestors.any(|entry| {
             let mut conditions = array_items(&entry["conditions"]);
             entry["ancestorRef"] == *reference
@@ -36,38 +36,38 @@ fn policy_status(
         })
     };
     let entries =
-        entries.filter(|(reference, _, is_reached)| *is_reached || !is_enforced_by_another(reference));
+        entries.filter(|(reference, _, is_used)| *is_used || !is_enforced_by_another(reference));
     let entries = entries
         .take(ANCESTORS_MAX)
-        .map(|(reference, conditions, _)| Entry {
+        .map(|(reference, conditions, _)| StatusEntry {
             controller: options.controller.clone(),
             reference,
             conditions,
         });
     let (object, entries): (_, Vec<_>) = ((policy.name, &policy.metadata), entries.collect());
-    shared_status(Kind::LimitPolicy, object, known, entries.into_iter(), options)
+    shared_status(Kind::LimitPolicy, object, current, entries.into_iter(), options)
 }
 
-impl Limits<'_> {
+impl LimitPolicies<'_> {
     /// Reports the invalid parts of the policies that apply to a route.
-    pub(crate) fn report(&self, reached: &Reached, gaps: &mut Gaps) {
-        let places: BTreeSet<usize> = reached.targets.iter().map(|(policy, _)| *policy).collect();
-        for policy in places.into_iter().map(|place| &self.policies[place]) {
+    pub(crate) fn report_problems(&self, effects: &PolicyEffects, unenforced: &mut UnenforcedSet) {
+        let indexes: BTreeSet<usize> = effects.used_targets.iter().map(|(policy, _)| *policy).collect();
+        for policy in indexes.into_iter().map(|policy_index| &self.policies[policy_index]) {
             let key = (Kind::LimitPolicy, policy.object.name.clone());
             for problem in &policy.problems {
-                gaps.add(key.clone(), problem.clone());
+                unenforced.add(key.clone(), problem.clone());
             }
         }
     }
 
     /// Reports the targets that do not exist or are not supported.
-    pub(crate) fn report_targets(&self, objects: &Objects, gaps: &mut Gaps) {
+    pub(crate) fn report_targets(&self, objects: &Objects, unenforced: &mut UnenforcedSet) {
         for Policy { object, .. } in &self.policies {
             for target in &object.spec.target_refs {
                 let namespace = &object.name.namespace;
-                let problem = missing(target, namespace, objects).map(|problem| problem.message);
+                let problem = target_problem(target, namespace, objects).map(|problem| problem.message);
                 let problem = problem.or_else(|| missing_section(target, namespace, objects));
-                gaps.extend(problem.map(|message| ((Kind::LimitPolicy, object.name.clone()), message)));
+                unenforced.extend(problem.map(|message| ((Kind::LimitPolicy, object.name.clone()), message)));
             }
         }
     }
@@ -75,27 +75,27 @@ impl Limits<'_> {
     /// The statuses of the policies: whether each is enforced, by target.
     pub(crate) fn statuses(
         &self,
-        (reached, gaps): (&Reached, &Gaps),
+        (effects, unenforced): (&PolicyEffects, &UnenforcedSet),
         gateways: &[Gateway<'_>],
         objects: &Objects,
         options: &Options,
     ) -> Vec<Status<Value>> {
-        let status = |(place, policy): (usize, &Policy<'_>)| {
+        let status = |(policy_index, policy): (usize, &Policy<'_>)| {
             let namespace = &policy.object.name.namespace;
-            let gap = gaps.of(&(Kind::LimitPolicy, policy.object.name.clone()));
-            let gap = gap.or_else(|| policy.problems.first().cloned());
-            let invalid = gap.as_ref().filter(|_| !policy.has_rules());
+            let issue = unenforced.message_for(&(Kind::LimitPolicy, policy.object.name.clone()));
+            let issue = issue.or_else(|| policy.problems.first().cloned());
+            let invalid = issue.as_ref().filter(|_| !policy.has_rules());
             let invalid = invalid.map(|message| Problem::new("Invalid", message));
             let entries = policy.object.spec.target_refs.iter().enumerate();
             let entries = entries.map(|(index, target)| {
                 let missing =
-                    missing(target, namespace, objects).or_else(|| foreign(target, namespace, gateways));
-                let refused = missing.as_ref().or(invalid.as_ref());
-                let is_reached = reached.targets.contains(&(place, index));
+                    target_problem(target, namespace, objects).or_else(|| foreign_gateway(target, namespace, gateways));
+                let rejection = missing.as_ref().or(invalid.as_ref());
+                let is_used = effects.used_targets.contains(&(policy_index, index));
                 (
-                    ancestor(target, namespace),
-                    conditions(refused, is_reached, gap.as_deref()),
-                    is_reached,
+                    ancestor_ref(target, namespace),
+                    conditions(rejection, is_used, issue.as_deref()),
+                    is_used,
                 )
             });
             policy_status(&policy.object, entries, options)
@@ -105,27 +105,27 @@ impl Limits<'_> {
 }
 
 /// The conditions of one target of a policy. `gap` describes the policy's invalid parts.
-fn conditions(refused: Option<&Problem>, is_reached: bool, gap: Option<&str>) -> Vec<Condition> {
-    let idle = (!is_reached).then(|| {
+fn conditions(rejection: Option<&Problem>, is_used: bool, issue: Option<&str>) -> Vec<Condition> {
+    let unused = (!is_used).then(|| {
         let message = "no route served by Weir uses this target, or more specific policies override all of its default rules";
         Problem::new("NotReached", message)
     });
-    let partial = gap.map(|message| Problem::new("PartiallyEnforced", message));
+    let partial = issue.map(|message| Problem::new("PartiallyEnforced", message));
     let mut conditions = vec![
-        Condition::of("Accepted", refused),
-        Condition::of("Enforced", refused.or(idle.as_ref()).or(partial.as_ref())),
+        Condition::new("Accepted", rejection),
+        Condition::new("Enforced", rejection.or(unused.as_ref()).or(partial.as_ref())),
     ];
-    let invalid = gap.filter(|_| refused.is_none());
+    let invalid = issue.filter(|_| rejection.is_none());
     conditions
-        .extend(invalid.map(|message| Condition::so("PartiallyInvalid", Problem::new("Invalid", message))));
+        .extend(invalid.map(|message| Condition::true_with("PartiallyInvalid", Problem::new("Invalid", message))));
     conditions
 }
 
 /// The problem of a `target` that does not exist or is not supported.
-fn missing(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<Problem> {
+fn target_problem(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<Problem> {
     let (group, kind, name) = (&target.group, &target.kind, &target.name);
 
-    let Some(found) = kind_of(target) else {
+    let Some(found) = target_kind(target) else {
         let message = format!("target kind {kind} in group `{group}` is not supported");
         return Some(Problem::new("Invalid", message));
     };
@@ -146,10 +146,10 @@ fn missing(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<
 }
 
 /// The problem of a `target` that is a Gateway of another controller.
-fn foreign(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
+fn foreign_gateway(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> Option<Problem> {
     let name = Name::new(namespace, &*target.name);
     let is_own = gateways.iter().any(|gateway| *gateway.object.name == name);
-    (kind_of(target) == Some(Kind::Gateway) && !is_own).then(|| {
+    (target_kind(target) == Some(Kind::Gateway) && !is_own).then(|| {
         let message = format!("Gateway `{name}` belongs to a GatewayClass that Weir does not manage");
         Problem::new("TargetNotFound", message)
     })
@@ -158,7 +158,7 @@ fn foreign(target: &PolicyTarget, namespace: &str, gateways: &[Gateway<'_>]) -> 
 /// The problem of a `target` whose `sectionName` matches no listener or rule.
 fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) -> Option<String> {
     let section = target.section_name.as_ref()?;
-    let (kind, name) = (kind_of(target)?, Name::new(namespace, &*target.name));
+    let (kind, name) = (target_kind(target)?, Name::new(namespace, &*target.name));
     let object = objects.get(kind, &name)?.to_value();
     let list = if kind == Kind::Gateway {
         "listeners"
@@ -172,15 +172,15 @@ fn missing_section(target: &PolicyTarget, namespace: &str, objects: &Objects) ->
     (!exists).then(|| format!("{} `{name}` has no section `{section}`", target.kind))
 }
 
-fn ancestor(target: &PolicyTarget, namespace: &str) -> Value {
-    let mut ancestor = json!({
+fn ancestor_ref(target: &PolicyTarget, namespace: &str) -> Value {
+    let mut ancestor_ref = json!({
         "group": target.group,
         "kind": target.kind,
         "namespace": namespace,
         "name": target.name,
     });
     if let Some(section) = &target.section_name {
-        ancestor["sectionName"] = json!(section);
+        ancestor_ref["sectionName"] = json!(section);
     }
-    ancestor
+    ancestor_ref
 }

@@ -6,7 +6,7 @@ use crate::options::Options;
 use crate::resources::Problem;
 
 /// The types of conditions that are written here. What has another type is somebody else's.
-const OWN: [&str; 7] = [
+const MANAGED_TYPES: [&str; 7] = [
     "Accepted",
     "Programmed",
     "ResolvedRefs",
@@ -26,17 +26,17 @@ pub(crate) struct Condition {
 
 impl Condition {
     /// That it is so, or what keeps it from being so.
-    pub(crate) fn of(r#type: &'static str, problem: Option<&Problem>) -> Self {
-        let fine = || Problem::new(r#type, "");
+    pub(crate) fn new(r#type: &'static str, problem: Option<&Problem>) -> Self {
+        let ok = || Problem::new(r#type, "");
         Self {
             r#type,
             is_true: problem.is_none(),
-            problem: problem.cloned().unwrap_or_else(fine),
+            problem: problem.cloned().unwrap_or_else(ok),
         }
     }
 
     /// That it is so, with a reason to say more.
-    pub(crate) fn so(r#type: &'static str, problem: Problem) -> Self {
+    pub(crate) fn true_with(r#type: &'static str, problem: Problem) -> Self {
         Self {
             r#type,
             is_true: true,
@@ -45,7 +45,7 @@ impl Condition {
     }
 
     /// That it is not so, which is good.
-    pub(crate) fn not(r#type: &'static str, reason: &'static str) -> Self {
+    pub(crate) fn false_with(r#type: &'static str, reason: &'static str) -> Self {
         Self {
             r#type,
             is_true: false,
@@ -56,19 +56,19 @@ impl Condition {
 
 /// The conditions `new` in the place of those that `known` has of Weir's. The time of one is that of its last change, and what
 /// others have written stays as and where it is.
-pub(crate) fn merged(known: &Value, new: Vec<Condition>, generation: i64, options: &Options) -> Value {
+pub(crate) fn merge_conditions(current: &Value, new: Vec<Condition>, generation: i64, options: &Options) -> Value {
     let type_of = |condition: &Value| condition["type"].as_str().unwrap_or_default().to_owned();
-    let mut conditions = known.as_array().cloned().unwrap_or_default();
+    let mut conditions = current.as_array().cloned().unwrap_or_default();
     let is_wanted =
-        |r#type: &str| !OWN.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type);
+        |r#type: &str| !MANAGED_TYPES.contains(&r#type) || new.iter().any(|condition| condition.r#type == r#type);
     conditions.retain(|condition| is_wanted(&type_of(condition)));
     for wanted in new {
         let (r#type, problem) = (wanted.r#type, wanted.problem);
         let status = if wanted.is_true { "True" } else { "False" };
-        let place = conditions.iter().position(|one| type_of(one) == r#type);
-        let former = place.map(|place| &conditions[place]);
-        let since = former.filter(|former| former["status"] == status);
-        let since = since.and_then(|former| former["lastTransitionTime"].as_str());
+        let index = conditions.iter().position(|one| type_of(one) == r#type);
+        let previous = index.map(|index| &conditions[index]);
+        let since = previous.filter(|previous| previous["status"] == status);
+        let since = since.and_then(|previous| previous["lastTransitionTime"].as_str());
         let condition = json!({
             "type": r#type,
             "status": status,
@@ -77,8 +77,8 @@ pub(crate) fn merged(known: &Value, new: Vec<Condition>, generation: i64, option
             "observedGeneration": generation,
             "lastTransitionTime": since.unwrap_or(&options.now),
         });
-        match place {
-            Some(place) => conditions[place] = condition,
+        match index {
+            Some(index) => conditions[index] = condition,
             None => conditions.push(condition),
         }
     }

@@ -1,18 +1,18 @@
 //! Collects warnings about objects during the translation.
 
-use super::unenforced::Gaps;
+use super::unenforced::UnenforcedSet;
 use crate::resources::ObjectKey;
 
 /// Event messages, each with its object.
-pub(crate) type Told = Vec<(ObjectKey, String)>;
+pub(crate) type Warnings = Vec<(ObjectKey, String)>;
 
 /// The messages about objects that a translation collects.
 #[derive(Default)]
 pub(crate) struct Diagnostics {
     /// Each becomes a warning Event.
-    pub(crate) warnings: Told,
+    pub(crate) warnings: Warnings,
     /// The limits and access rules that are not enforced as written.
-    pub(crate) unenforced: Gaps,
+    pub(crate) unenforced: UnenforcedSet,
 }
 
 impl Diagnostics {

@@ -15,11 +15,11 @@ const EVENTS_MAX: usize = 1_000;
 pub(crate) const ADVISORY: &str = "Advisory";
 
 /// Conditions that indicate a problem when they are false, and when they are true.
-const FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
-const TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
+const BAD_IF_FALSE: [&str; 3] = ["Accepted", "ResolvedRefs", "Programmed"];
+const BAD_IF_TRUE: [&str; 2] = ["Conflicted", "PartiallyInvalid"];
 
 /// Reasons of transient conditions.
-const PASSING: [&str; 2] = ["AddressNotAssigned", "Pending"];
+const TRANSIENT_REASONS: [&str; 2] = ["AddressNotAssigned", "Pending"];
 
 /// An Event about an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,14 +37,14 @@ pub struct Event {
 }
 
 /// Collects statuses and Events incrementally, so that thousands of unchanged statuses need no memory.
-pub(crate) struct News<'o> {
+pub(crate) struct StatusCollector<'o> {
     objects: &'o Objects,
     options: &'o Options,
     statuses: Vec<Status>,
     events: BTreeSet<Event>,
 }
 
-impl<'o> News<'o> {
+impl<'o> StatusCollector<'o> {
     pub(crate) fn new(objects: &'o Objects, options: &'o Options) -> Self {
         Self {
             objects,
@@ -59,7 +59,7 @@ impl<'o> News<'o> {
         for desired in statuses {
             let (kind, name) = (desired.kind, desired.name);
             for (reason, message) in problems(&desired.status, self.options) {
-                self.tell((kind, name.clone()), reason, message.to_owned());
+                self.add_event((kind, name.clone()), reason, message.to_owned());
             }
             let status = Json::from(desired.status);
             if self.objects.get(kind, &name).map(Manifest::status) != Some(&status) {
@@ -73,14 +73,14 @@ impl<'o> News<'o> {
         }
     }
 
-    pub(crate) fn advise(&mut self, advice: impl Iterator<Item = (ObjectKey, String)>) {
-        advice.for_each(|(key, message)| self.tell(key, ADVISORY, message));
+    pub(crate) fn add_advisories(&mut self, advice: impl Iterator<Item = (ObjectKey, String)>) {
+        advice.for_each(|(key, message)| self.add_event(key, ADVISORY, message));
     }
 
     /// Returns the changed statuses and all Events, including those for the messages in `told`.
-    pub(crate) fn finish(mut self, told: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
-        for (key, message) in told {
-            self.tell(key, "NoEquivalent", message);
+    pub(crate) fn finish(mut self, warnings: Vec<(ObjectKey, String)>) -> (Vec<Status>, Vec<Event>) {
+        for (key, message) in warnings {
+            self.add_event(key, "NoEquivalent", message);
         }
         // `weir check` sends them nowhere, and needs all.
         let mut events = Vec::from_iter(self.events);
@@ -91,7 +91,7 @@ impl<'o> News<'o> {
         (self.statuses, events)
     }
 
-    fn tell(&mut self, (kind, name): ObjectKey, reason: &str, message: String) {
+    fn add_event(&mut self, (kind, name): ObjectKey, reason: &str, message: String) {
         if let Some(object) = self.objects.get(kind, &name) {
             self.events.insert(Event {
                 kind,
@@ -114,8 +114,8 @@ fn problems<'s>(status: &'s Value, options: &Options) -> impl Iterator<Item = (&
     own.flat_map(move |part| array_items(&part["conditions"]))
         .filter_map(|condition| {
             let text = |key: &str| condition[key].as_str().unwrap_or_default();
-            let telling: &[&str] = if text("status") == "True" { &TRUE } else { &FALSE };
-            let is_wrong = telling.contains(&text("type")) && !PASSING.contains(&text("reason"));
+            let bad_types: &[&str] = if text("status") == "True" { &BAD_IF_TRUE } else { &BAD_IF_FALSE };
+            let is_wrong = bad_types.contains(&text("type")) && !TRANSIENT_REASONS.contains(&text("reason"));
             (is_wrong && condition["message"] != "").then(|| (text("reason"), text("message")))
         })
 }

@@ -12,11 +12,11 @@ mod events;
 mod status;
 mod unenforced;
 
-pub(crate) use conditions::{Condition, merged};
-pub(crate) use diagnostics::{Diagnostics, Told};
+pub(crate) use conditions::{Condition, merge_conditions};
+pub(crate) use diagnostics::{Diagnostics, Warnings};
 pub use events::Event;
-pub(crate) use events::{ADVISORY, News};
+pub(crate) use events::{ADVISORY, StatusCollector};
 pub use status::Status;
-pub(crate) use status::{ANCESTORS_MAX, Entry, shared_status, updated_status};
-pub(crate) use unenforced::Gaps;
+pub(crate) use status::{ANCESTORS_MAX, StatusEntry, shared_status, updated_status};
+pub(crate) use unenforced::UnenforcedSet;
 pub use unenforced::Unenforced;

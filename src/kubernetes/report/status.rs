@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::conditions::{Condition, merged};
+use super::conditions::{Condition, merge_conditions};
 use crate::options::Options;
 use crate::resources::{Json, Kind, Metadata, Name};
 
@@ -28,7 +28,7 @@ const PARENTS_MAX: usize = 32;
 pub(crate) fn updated_status(
     kind: Kind,
     object: (&Name, &Metadata),
-    known: Value,
+    current: Value,
     new: Value,
 ) -> Status<Value> {
     let fields = |value| match value {
@@ -39,12 +39,12 @@ pub(crate) fn updated_status(
         kind,
         name: object.0.clone(),
         resource_version: object.1.resource_version.clone(),
-        status: fields(known).into_iter().chain(fields(new)).collect(),
+        status: fields(current).into_iter().chain(fields(new)).collect(),
     }
 }
 
 /// What one of several controllers says of an object, for what that refers to.
-pub(crate) struct Entry {
+pub(crate) struct StatusEntry {
     pub(crate) controller: String,
     pub(crate) reference: Value,
     pub(crate) conditions: Vec<Condition>,
@@ -56,29 +56,29 @@ pub(crate) fn shared_status(
     kind: Kind,
     object: (&Name, &Metadata),
     status: Value,
-    new: impl Iterator<Item = Entry>,
+    new: impl Iterator<Item = StatusEntry>,
     options: &Options,
 ) -> Option<Status<Value>> {
     let (list, key, max) = match kind {
         Kind::HttpRoute | Kind::GrpcRoute => ("parents", "parentRef", PARENTS_MAX),
         _ => ("ancestors", "ancestorRef", ANCESTORS_MAX),
     };
-    let known = status[list].as_array().map_or(&[][..], Vec::as_slice);
+    let current = status[list].as_array().map_or(&[][..], Vec::as_slice);
     let is_own = |entry: &Value| options.controllers().any(|own| entry["controllerName"] == *own);
-    let mut new: Vec<Entry> = new.collect();
-    if new.is_empty() && !known.iter().any(is_own) {
+    let mut new: Vec<StatusEntry> = new.collect();
+    if new.is_empty() && !current.iter().any(is_own) {
         return None;
     }
-    let entry = |entry: Entry, former: &Value| {
-        let conditions = merged(former, entry.conditions, object.1.generation, options);
+    let entry = |entry: StatusEntry, previous: &Value| {
+        let conditions = merge_conditions(previous, entry.conditions, object.1.generation, options);
         json!({key: entry.reference, "controllerName": entry.controller, "conditions": conditions})
     };
     let mut entries = Vec::new();
-    for former in known {
-        if !is_own(former) {
-            entries.push(former.clone());
-        } else if let Some(place) = new.iter().position(|one| one.reference == former[key]) {
-            entries.push(entry(new.remove(place), &former["conditions"]));
+    for previous in current {
+        if !is_own(previous) {
+            entries.push(previous.clone());
+        } else if let Some(index) = new.iter().position(|one| one.reference == previous[key]) {
+            entries.push(entry(new.remove(index), &previous["conditions"]));
         }
     }
     entries.extend(new.into_iter().map(|one| entry(one, &Value::Null)));

@@ -20,9 +20,9 @@ pub struct Unenforced {
 
 /// Collects the problems by object.
 #[derive(Debug, Default)]
-pub(crate) struct Gaps(BTreeMap<ObjectKey, BTreeSet<String>>);
+pub(crate) struct UnenforcedSet(BTreeMap<ObjectKey, BTreeSet<String>>);
 
-impl Gaps {
+impl UnenforcedSet {
     pub(crate) fn add(&mut self, key: ObjectKey, message: String) {
         let messages = self.0.entry(key).or_default();
         if messages.len() < MESSAGES_MAX {
@@ -30,25 +30,25 @@ impl Gaps {
         }
     }
 
-    pub(crate) fn extend(&mut self, gaps: impl IntoIterator<Item = (ObjectKey, String)>) {
-        gaps.into_iter().for_each(|(key, message)| self.add(key, message));
+    pub(crate) fn extend(&mut self, entries: impl IntoIterator<Item = (ObjectKey, String)>) {
+        entries.into_iter().for_each(|(key, message)| self.add(key, message));
     }
 
     /// All problems of one object.
-    pub(crate) fn of(&self, key: &ObjectKey) -> Option<String> {
-        self.0.get(key).map(joined)
+    pub(crate) fn message_for(&self, key: &ObjectKey) -> Option<String> {
+        self.0.get(key).map(join_messages)
     }
 
     pub(crate) fn into_list(self) -> Vec<Unenforced> {
         let entry = |((kind, name), messages)| Unenforced {
             kind,
             name,
-            message: joined(&messages),
+            message: join_messages(&messages),
         };
         self.0.into_iter().map(entry).collect()
     }
 }
 
-fn joined(messages: &BTreeSet<String>) -> String {
+fn join_messages(messages: &BTreeSet<String>) -> String {
     messages.iter().map(String::as_str).collect::<Vec<_>>().join(". ")
 }

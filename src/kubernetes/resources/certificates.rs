@@ -15,7 +15,7 @@ use super::objects::{Name, Objects};
 use super::parse::Reference;
 use super::problem::Problem;
 use super::reference_grants::Grants;
-use super::spec::core::Texts;
+use super::spec::core::DataObject;
 
 /// Most certificates of a chain, and most bytes of PEM, that the proxy takes.
 const CHAIN_MAX: usize = 16;
@@ -54,8 +54,8 @@ impl Keychain<'_> {
         invalid: &'static str,
     ) -> Result<Certificate, Problem> {
         let name = reference.target(namespace);
-        if self.objects.assumes(Kind::Secret, &name)
-            && self.grants.permit((from, namespace), Kind::Secret, &name)
+        if self.objects.is_assumed(Kind::Secret, &name)
+            && self.grants.permits((from, namespace), Kind::Secret, &name)
         {
             // File names, which `weir check` does not open.
             return Ok(Certificate {
@@ -64,7 +64,7 @@ impl Keychain<'_> {
                 hosts: Vec::new(),
             });
         }
-        let texts = self.texts(reference, Kind::Secret, (from, namespace), [invalid; 2])?;
+        let texts = self.load_data(reference, Kind::Secret, (from, namespace), [invalid; 2])?;
         let text = |key: &str| {
             let encoded = texts
                 .data
@@ -73,32 +73,32 @@ impl Keychain<'_> {
             let decoded = STANDARD
                 .decode(encoded)
                 .map_err(|_| format!("`{key}` is not valid base64"))?;
-            pem(decoded).ok_or_else(|| format!("`{key}` is not valid PEM"))
+            extract_pem(decoded).ok_or_else(|| format!("`{key}` is not valid PEM"))
         };
         let certificate = text("tls.crt").and_then(|cert| {
             let key = text("tls.key")?;
-            check(&cert, &key)?;
+            check_key_pair(&cert, &key)?;
             Ok(Certificate {
                 cert,
                 key,
                 hosts: Vec::new(),
             })
         });
-        certificate.map_err(|why| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {why}")))
+        certificate.map_err(|reason| Problem::new(invalid, format!("invalid TLS Secret `{name}`: {reason}")))
     }
 
     /// The authorities that an object of the kind `from` in `namespace` refers to, as PEM. `reasons` are for a reference that
     /// leads nowhere, and for one to another kind than `ConfigMap`.
-    pub(crate) fn authorities(
+    pub(crate) fn ca_certificates(
         self,
         reference: &Reference,
         namespace: &str,
         reasons: [&'static str; 2],
     ) -> Result<String, Problem> {
-        let texts = self.texts(reference, Kind::ConfigMap, (Kind::Gateway, namespace), reasons)?;
+        let texts = self.load_data(reference, Kind::ConfigMap, (Kind::Gateway, namespace), reasons)?;
         let found = texts.data.get("ca.crt");
-        let found = found.and_then(|text| pem(text.clone().into_bytes()));
-        let found = found.filter(|pem| are_authorities(pem));
+        let found = found.and_then(|text| extract_pem(text.clone().into_bytes()));
+        let found = found.filter(|pem| is_ca_bundle(pem));
         found.ok_or_else(|| {
             let name = reference.target(namespace);
             let message = format!("ConfigMap `{name}` has no valid CA certificates in `ca.crt`");
@@ -106,7 +106,7 @@ impl Keychain<'_> {
         })
     }
 
-    /// Concatenates the valid [`Self::authorities`] of `references`. The first invalid one is stored in `unresolved`.
+    /// Concatenates the valid [`Self::ca_certificates`] of `references`. The first invalid one is stored in `unresolved`.
     pub(crate) fn ca_bundle(
         self,
         references: &[Reference],
@@ -116,7 +116,7 @@ impl Keychain<'_> {
     ) -> Option<String> {
         let mut bundle = String::new();
         for reference in references {
-            match self.authorities(reference, namespace, ["InvalidCACertificateRef", wrong_kind]) {
+            match self.ca_certificates(reference, namespace, ["InvalidCACertificateRef", wrong_kind]) {
                 Ok(pem) => bundle.extend([pem.trim_end(), "\n"]),
                 Err(problem) => drop(unresolved.get_or_insert(problem)),
             }
@@ -125,10 +125,10 @@ impl Keychain<'_> {
     }
 
     /// The CA certificates in a Secret of Kong's format, which has them under `cert`.
-    pub(crate) fn kong_authorities(self, name: &Name) -> Result<String, Problem> {
-        let secret = self.objects.read::<Texts>(Kind::Secret, name);
-        let found = secret.and_then(|secret| pem(secret.decoded("cert")?.into_bytes()));
-        found.filter(|pem| are_authorities(pem)).ok_or_else(|| {
+    pub(crate) fn kong_ca_certificates(self, name: &Name) -> Result<String, Problem> {
+        let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
+        let found = secret.and_then(|secret| extract_pem(secret.decoded("cert")?.into_bytes()));
+        found.filter(|pem| is_ca_bundle(pem)).ok_or_else(|| {
             let message = format!("Secret `{name}` is missing or has no valid CA certificates in `cert`");
             Problem::new("InvalidCACertificateRef", message)
         })
@@ -136,19 +136,19 @@ impl Keychain<'_> {
 
     /// The CA certificates and the client certificate in a `proxy-ssl-secret` of ingress-nginx. It may lack either.
     pub(crate) fn proxy_secret(self, name: &Name) -> Result<(Option<String>, Option<Certificate>), Problem> {
-        if self.objects.assumes(Kind::Secret, name) {
+        if self.objects.is_assumed(Kind::Secret, name) {
             return Ok((Some("assumed.crt".to_owned()), None));
         }
-        let secret = self.objects.read::<Texts>(Kind::Secret, name);
+        let secret = self.objects.parse::<DataObject>(Kind::Secret, name);
         let secret = secret
             .ok_or_else(|| Problem::new("InvalidCertificateRef", format!("Secret `{name}` not found")))?;
-        let authorities = secret.decoded("ca.crt").and_then(|text| pem(text.into_bytes()));
+        let authorities = secret.decoded("ca.crt").and_then(|text| extract_pem(text.into_bytes()));
         let client = secret
             .data
             .contains_key("tls.crt")
             .then(|| self.named_certificate(name));
         Ok((
-            authorities.filter(|pem| are_authorities(pem)),
+            authorities.filter(|pem| is_ca_bundle(pem)),
             client.transpose()?,
         ))
     }
@@ -162,51 +162,51 @@ impl Keychain<'_> {
         )
     }
 
-    fn texts(
+    fn load_data(
         self,
         reference: &Reference,
         kind: Kind,
         (from, namespace): (Kind, &str),
         [missing, unknown]: [&'static str; 2],
-    ) -> Result<Texts, Problem> {
-        let word = kind.resource().kind;
-        let asked = reference.kind.as_deref().unwrap_or(word);
-        if !reference.group.is_empty() || asked != word {
+    ) -> Result<DataObject, Problem> {
+        let expected = kind.resource().kind;
+        let actual = reference.kind.as_deref().unwrap_or(expected);
+        if !reference.group.is_empty() || actual != expected {
             let message = format!(
-                "`{}` has kind {asked} in group `{}`; expected a {word}",
+                "`{}` has kind {actual} in group `{}`; expected a {expected}",
                 reference.name, reference.group
             );
             return Err(Problem::new(unknown, message));
         }
         let name = reference.target(namespace);
-        if !self.grants.permit((from, namespace), kind, &name) {
+        if !self.grants.permits((from, namespace), kind, &name) {
             let from = from.resource().kind;
             let message = format!(
-                "no ReferenceGrant allows {from}s in namespace `{namespace}` to reference {word} `{name}`"
+                "no ReferenceGrant allows {from}s in namespace `{namespace}` to reference {expected} `{name}`"
             );
             return Err(Problem::new("RefNotPermitted", message));
         }
-        let texts = self.objects.read(kind, &name);
-        texts.ok_or_else(|| Problem::new(missing, format!("{word} `{name}` not found")))
+        let texts = self.objects.parse(kind, &name);
+        texts.ok_or_else(|| Problem::new(missing, format!("{expected} `{name}` not found")))
     }
 }
 
 /// Returns the PEM in `text`, without any leading comments and without byte order marks.
-fn pem(text: Vec<u8>) -> Option<String> {
+fn extract_pem(text: Vec<u8>) -> Option<String> {
     let text = String::from_utf8(text)
         .ok()
         .filter(|text| text.len() <= PEM_BYTES_MAX)?;
     Some(text[text.find("-----BEGIN")?..].replace('\u{feff}', ""))
 }
 
-fn are_authorities(pem: &str) -> bool {
+fn is_ca_bundle(pem: &str) -> bool {
     let mut store = RootCertStore::empty();
     let mut all = CertificateDer::pem_slice_iter(pem.as_bytes());
     all.all(|one| one.is_ok_and(|one| store.add(one).is_ok())) && !store.is_empty()
 }
 
 /// Whether the proxy can serve `cert` with `key`.
-fn check(cert: &str, key: &str) -> Result<(), String> {
+fn check_key_pair(cert: &str, key: &str) -> Result<(), String> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(cert.as_bytes()).collect();
     let chain = chain.map_err(|error| format!("`tls.crt` is not valid PEM: {error}"))?;
     if chain.len() > CHAIN_MAX {
@@ -215,8 +215,8 @@ fn check(cert: &str, key: &str) -> Result<(), String> {
             chain.len()
         ));
     }
-    let own = chain.first().ok_or("`tls.crt` contains no certificate")?;
-    X509::from_der(own).map_err(|error| format!("`tls.crt` is not a valid X.509 certificate: {error}"))?;
+    let leaf = chain.first().ok_or("`tls.crt` contains no certificate")?;
+    X509::from_der(leaf).map_err(|error| format!("`tls.crt` is not a valid X.509 certificate: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes());
     let key = key.map_err(|error| format!("`tls.key` contains no private key: {error}"))?;
     weir_tls::certified_key(chain, key).map(|_| ()).map_err(|error| {

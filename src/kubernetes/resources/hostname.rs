@@ -15,9 +15,9 @@ pub(crate) enum Hostname {
     #[default]
     Any,
     /// Those below this one, by one label or more.
-    Below(String),
+    Wildcard(String),
     /// Those exactly one label below this one: the wildcard of an Ingress.
-    Child(String),
+    OneLabelWildcard(String),
     /// This one.
     Exact(String),
 }
@@ -25,7 +25,7 @@ pub(crate) enum Hostname {
 impl Hostname {
     /// Reads a hostname as Gateway API writes it; `None` where no host can have it. The schema lets labels pass that are too
     /// long, and names of digits alone.
-    pub(crate) fn read(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let lower = text.to_ascii_lowercase();
         let name = lower.strip_prefix("*.").unwrap_or(&lower);
 
@@ -36,7 +36,7 @@ impl Hostname {
             return None;
         }
         Some(match lower.strip_prefix("*.") {
-            Some(name) => Self::Below(name.to_owned()),
+            Some(name) => Self::Wildcard(name.to_owned()),
             None => Self::Exact(lower),
         })
     }
@@ -49,16 +49,16 @@ impl Hostname {
         };
         match (self, other) {
             (Self::Any, _) => true,
-            (Self::Child(parent), Self::Child(name)) => name == parent,
-            (Self::Child(parent), Self::Exact(name)) => {
+            (Self::OneLabelWildcard(parent), Self::OneLabelWildcard(name)) => name == parent,
+            (Self::OneLabelWildcard(parent), Self::Exact(name)) => {
                 name.split_once('.').is_some_and(|(_, rest)| rest == parent)
             }
-            (Self::Below(parent), Self::Below(name) | Self::Child(name)) => {
+            (Self::Wildcard(parent), Self::Wildcard(name) | Self::OneLabelWildcard(name)) => {
                 name == parent || is_below(name, parent)
             }
-            (Self::Below(parent), Self::Exact(name)) => is_below(name, parent),
+            (Self::Wildcard(parent), Self::Exact(name)) => is_below(name, parent),
             (Self::Exact(one), Self::Exact(name)) => one == name,
-            (Self::Below(_) | Self::Child(_) | Self::Exact(_), _) => false,
+            (Self::Wildcard(_) | Self::OneLabelWildcard(_) | Self::Exact(_), _) => false,
         }
     }
 
@@ -66,19 +66,19 @@ impl Hostname {
     pub(crate) fn wildcards(&self) -> Vec<Self> {
         let parent = match self {
             Self::Any => None,
-            Self::Below(name) | Self::Child(name) => Some(&**name),
+            Self::Wildcard(name) | Self::OneLabelWildcard(name) => Some(&**name),
             Self::Exact(name) => name.split_once('.').map(|(_, parent)| parent),
         };
         let ancestors = std::iter::successors(parent, |name| name.split_once('.').map(|(_, parent)| parent));
-        let child = parent.map(|parent| Self::Child(parent.to_owned()));
+        let child = parent.map(|parent| Self::OneLabelWildcard(parent.to_owned()));
         child
             .into_iter()
-            .chain(ancestors.map(|name| Self::Below(name.to_owned())))
+            .chain(ancestors.map(|name| Self::Wildcard(name.to_owned())))
             .collect()
     }
 
     /// The hosts that both are for. Of two that share any, one covers the other.
-    pub(crate) fn shared<'h>(&'h self, other: &'h Self) -> Option<&'h Self> {
+    pub(crate) fn intersection<'h>(&'h self, other: &'h Self) -> Option<&'h Self> {
         if self.covers(other) {
             Some(other)
         } else {
@@ -90,7 +90,7 @@ impl Hostname {
     pub(crate) fn precedence(&self) -> (usize, usize) {
         match self {
             Self::Any => (0, 0),
-            Self::Below(name) | Self::Child(name) => (0, name.len() + 2),
+            Self::Wildcard(name) | Self::OneLabelWildcard(name) => (0, name.len() + 2),
             Self::Exact(name) => (name.len(), name.len()),
         }
     }
@@ -100,8 +100,8 @@ impl fmt::Display for Hostname {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Any => f.write_str("*"),
-            Self::Below(name) => write!(f, "*.{name}"),
-            Self::Child(name) => write!(f, "?.{name}"),
+            Self::Wildcard(name) => write!(f, "*.{name}"),
+            Self::OneLabelWildcard(name) => write!(f, "?.{name}"),
             Self::Exact(name) => f.write_str(name),
         }
     }
@@ -112,12 +112,12 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Hostname {
-        Hostname::read(text).unwrap_or(Hostname::Any)
+        Hostname::parse(text).unwrap_or(Hostname::Any)
     }
 
     #[test]
     fn two_hostnames_share_what_the_narrower_one_is_for() {
-        for (one, other, shared) in [
+        for (one, other, intersection) in [
             ("*.example.com", "a.example.com", Some("a.example.com")),
             ("*.example.com", "a.b.example.com", Some("a.b.example.com")),
             ("*.example.com", "*.b.example.com", Some("*.b.example.com")),
@@ -126,16 +126,16 @@ mod tests {
             ("a.example.com", "b.example.com", None),
             ("", "*.example.com", Some("*.example.com")),
         ] {
-            let shared = shared.map(read);
-            assert_eq!(read(one).shared(&read(other)), shared.as_ref(), "{one} {other}");
-            assert_eq!(read(other).shared(&read(one)), shared.as_ref(), "{other} {one}");
+            let intersection = intersection.map(read);
+            assert_eq!(read(one).intersection(&read(other)), intersection.as_ref(), "{one} {other}");
+            assert_eq!(read(other).intersection(&read(one)), intersection.as_ref(), "{other} {one}");
         }
     }
 
     #[test]
     fn what_no_host_can_be_called_is_no_hostname() {
         let long = "a".repeat(LABEL_BYTES_MAX);
-        assert!(Hostname::read(&long).is_some());
+        assert!(Hostname::parse(&long).is_some());
         for text in [
             &format!("{long}a"),
             "",
@@ -146,7 +146,7 @@ mod tests {
             "*.*.a",
             "a:80",
         ] {
-            assert_eq!(Hostname::read(text), None, "{text}");
+            assert_eq!(Hostname::parse(text), None, "{text}");
         }
     }
 }

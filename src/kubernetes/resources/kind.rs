@@ -86,11 +86,11 @@ impl Kind {
             Self::Namespace => ("", "v1", "namespaces", "Namespace"),
             Self::IngressClass => ("networking.k8s.io", "v1", "ingressclasses", "IngressClass"),
             Self::Ingress => ("networking.k8s.io", "v1", "ingresses", "Ingress"),
-            Self::LimitPolicy => (WEIR, "v1alpha1", "limitpolicies", "LimitPolicy"),
-            Self::KongPlugin => (KONG, "v1", "kongplugins", "KongPlugin"),
-            Self::KongClusterPlugin => (KONG, "v1", "kongclusterplugins", "KongClusterPlugin"),
-            Self::KongConsumer => (KONG, "v1", "kongconsumers", "KongConsumer"),
-            Self::KongConsumerGroup => (KONG, "v1beta1", "kongconsumergroups", "KongConsumerGroup"),
+            Self::LimitPolicy => (WEIR_GROUP, "v1alpha1", "limitpolicies", "LimitPolicy"),
+            Self::KongPlugin => (KONG_GROUP, "v1", "kongplugins", "KongPlugin"),
+            Self::KongClusterPlugin => (KONG_GROUP, "v1", "kongclusterplugins", "KongClusterPlugin"),
+            Self::KongConsumer => (KONG_GROUP, "v1", "kongconsumers", "KongConsumer"),
+            Self::KongConsumerGroup => (KONG_GROUP, "v1beta1", "kongconsumergroups", "KongConsumerGroup"),
         };
         Resource {
             group,
@@ -106,10 +106,10 @@ impl Kind {
 }
 
 /// The group of Weir's own objects.
-pub(crate) const WEIR: &str = "weir-gateway.github.io";
+pub(crate) const WEIR_GROUP: &str = "weir-gateway.github.io";
 
 /// The group of Kong's objects.
-const KONG: &str = "configuration.konghq.com";
+const KONG_GROUP: &str = "configuration.konghq.com";
 
 /// The group of the Gateway API.
 pub(crate) const GATEWAY_API: &str = "gateway.networking.k8s.io";

@@ -18,10 +18,10 @@ impl Json {
     /// The same as a tree.
     #[must_use]
     pub fn to_value(&self) -> Value {
-        self.read().unwrap_or_default()
+        self.parse().unwrap_or_default()
     }
 
-    fn read<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
+    fn parse<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
         serde_json::from_str(self.text())
     }
 
@@ -48,7 +48,7 @@ impl fmt::Debug for Json {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// All but the version and the status.
-    said: Json,
+    content: Json,
     version: Option<Arc<str>>,
     status: Json,
 }
@@ -68,14 +68,14 @@ impl Manifest {
 
     /// Whether another version of it differs in its status at most.
     #[must_use]
-    pub fn says_the_same(&self, other: &Self) -> bool {
-        self.said == other.said
+    pub fn has_same_content(&self, other: &Self) -> bool {
+        self.content == other.content
     }
 
     /// The whole of it as a tree.
     #[must_use]
     pub fn to_value(&self) -> Value {
-        let mut object = self.said.to_value();
+        let mut object = self.content.to_value();
         if let Some(version) = self.version() {
             object["metadata"]["resourceVersion"] = version.into();
         }
@@ -86,11 +86,11 @@ impl Manifest {
     }
 
     /// What `T` reads of it, which has neither version nor status; or why it cannot.
-    pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, String> {
-        self.said.read().map_err(|error| {
+    pub(crate) fn parse<T: DeserializeOwned>(&self) -> Result<T, String> {
+        self.content.parse().map_err(|error| {
             // Nobody has seen the text that this is a place in.
-            let place = format!(" at line {} column {}", error.line(), error.column());
-            error.to_string().trim_end_matches(&place).to_owned()
+            let position = format!(" at line {} column {}", error.line(), error.column());
+            error.to_string().trim_end_matches(&position).to_owned()
         })
     }
 }
@@ -103,7 +103,7 @@ impl From<Value> for Manifest {
         Self {
             version: version.as_ref().and_then(Value::as_str).map(Arc::from),
             status: status.unwrap_or_default().into(),
-            said: object.into(),
+            content: object.into(),
         }
     }
 }
@@ -146,13 +146,13 @@ mod tests {
     #[test]
     fn only_version_and_status_say_nothing_new() {
         let first = Manifest::from(route("1", "a", "new"));
-        assert!(first.says_the_same(&route("2", "a", "fine").into()));
-        assert!(!first.says_the_same(&route("2", "b", "new").into()));
+        assert!(first.has_same_content(&route("2", "a", "fine").into()));
+        assert!(!first.has_same_content(&route("2", "b", "new").into()));
     }
 
     #[test]
     fn an_error_names_no_place_in_the_kept_text() {
-        let read = Manifest::from(json!({"port": "x"})).read::<BTreeMap<String, u16>>();
+        let read = Manifest::from(json!({"port": "x"})).parse::<BTreeMap<String, u16>>();
         assert_eq!(read.unwrap_err(), "invalid type: string \"x\", expected u16");
     }
 }

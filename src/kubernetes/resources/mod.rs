@@ -24,12 +24,12 @@ pub(crate) mod spec;
 
 pub(crate) use certificates::{Certificate, Keychain};
 pub(crate) use hostname::Hostname;
-pub(crate) use kind::{GATEWAY_API, WEIR};
+pub(crate) use kind::{GATEWAY_API, WEIR_GROUP};
 pub use kind::{Kind, Resource};
 pub use manifest::{Json, Manifest};
-pub(crate) use names::{bounded, has_name_characters, hashed, is_alphanumeric_or, matches_wildcard};
+pub(crate) use names::{fit_label, has_name_characters, with_hash, is_alphanumeric_or, matches_wildcard};
 pub use objects::{Name, Objects};
-pub(crate) use objects::{ObjectKey, key_of, origin};
-pub(crate) use parse::{Metadata, Object, Part, Reference, array_items, invalid, listed, with_prefix};
+pub(crate) use objects::{ObjectKey, origin_key, origin};
+pub(crate) use parse::{Metadata, Object, Lenient, Reference, array_items, invalid_prefix, split_list, with_prefix};
 pub(crate) use problem::{Problem, unsupported};
 pub(crate) use reference_grants::Grants;

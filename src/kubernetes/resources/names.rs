@@ -6,11 +6,11 @@ use sha2::{Digest as _, Sha256};
 const LABEL_BYTES_MAX: usize = 63;
 
 /// Returns `text` if it fits into a label, or else its beginning with a hash.
-pub(crate) fn bounded(text: &str) -> String {
+pub(crate) fn fit_label(text: &str) -> String {
     if text.len() <= LABEL_BYTES_MAX {
         return text.to_owned();
     }
-    hashed(text, text)
+    with_hash(text, text)
 }
 
 /// Whether `text` has only ASCII letters, digits and the characters in `others`.
@@ -25,11 +25,11 @@ pub(crate) fn has_name_characters(text: &str) -> bool {
 }
 
 /// The beginning of `readable` with a hash of `whole`, as long as a label can be.
-pub(crate) fn hashed(readable: &str, whole: &str) -> String {
+pub(crate) fn with_hash(readable: &str, whole: &str) -> String {
     let digest = Sha256::digest(whole.as_bytes());
     let hash: String = digest.iter().take(5).map(|byte| format!("{byte:02x}")).collect();
-    let room = LABEL_BYTES_MAX - 1 - hash.len();
-    let beginning: String = readable.chars().take(room).collect();
+    let remaining = LABEL_BYTES_MAX - 1 - hash.len();
+    let beginning: String = readable.chars().take(remaining).collect();
     format!("{}-{hash}", beginning.trim_end_matches(['-', '.']))
 }
 

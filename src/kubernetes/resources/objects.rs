@@ -46,10 +46,10 @@ pub(crate) fn origin(kind: Kind, name: &Name) -> Origin {
 }
 
 /// The object that something came from.
-pub(crate) fn key_of(origin: &Origin) -> Option<ObjectKey> {
+pub(crate) fn origin_key(origin: &Origin) -> Option<ObjectKey> {
     let Origin::Object(text) = origin else { return None };
-    let (word, name) = text.split_once(' ')?;
-    let kind = Kind::ALL.into_iter().find(|kind| kind.resource().kind == word)?;
+    let (kind_name, name) = text.split_once(' ')?;
+    let kind = Kind::ALL.into_iter().find(|kind| kind.resource().kind == kind_name)?;
     let (namespace, name) = name.split_once('/').unwrap_or(("", name));
     Some((kind, Name::new(namespace, name)))
 }
@@ -74,7 +74,7 @@ impl Objects {
     }
 
     /// All of a kind, sorted by name.
-    pub fn of(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
+    pub fn iter(&self, kind: Kind) -> impl Iterator<Item = (&Name, &Manifest)> {
         self.by_kind.get(&kind).into_iter().flatten()
     }
 
@@ -93,12 +93,12 @@ impl Objects {
     }
 
     /// Whether this object is only missing from the input of `weir check`, and counts as valid. Never true in a cluster.
-    pub(crate) fn assumes(&self, kind: Kind, name: &Name) -> bool {
+    pub(crate) fn is_assumed(&self, kind: Kind, name: &Name) -> bool {
         self.is_partial && self.get(kind, name).is_none()
     }
 
     /// What `T` reads of the one of that kind and name; `None` also where it cannot.
-    pub(crate) fn read<T: DeserializeOwned>(&self, kind: Kind, name: &Name) -> Option<T> {
-        self.get(kind, name)?.read().ok()
+    pub(crate) fn parse<T: DeserializeOwned>(&self, kind: Kind, name: &Name) -> Option<T> {
+        self.get(kind, name)?.parse().ok()
     }
 }

@@ -27,7 +27,7 @@ impl<'o, S> Object<'o, S> {
             name,
             metadata: Metadata::default(),
             spec,
-            status: &NONE,
+            status: &NO_STATUS,
         }
     }
 }
@@ -44,11 +44,11 @@ pub(crate) struct Metadata {
     pub(crate) uid: String,
 }
 
-static NONE: Json = Json::NULL;
+static NO_STATUS: Json = Json::NULL;
 
 /// An object by its parts.
 #[derive(Deserialize)]
-struct Parts<S> {
+struct ObjectParts<S> {
     metadata: Metadata,
     spec: S,
 }
@@ -67,32 +67,32 @@ impl Objects {
     }
 
     /// Parses the objects of `kind` one by one. Invalid ones are skipped, and reported in `notes`.
-    pub(crate) fn each<S: DeserializeOwned>(
+    pub(crate) fn parse_each<S: DeserializeOwned>(
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
     ) -> impl Iterator<Item = Object<'_, S>> {
-        read(self, kind, notes, parts)
+        parse_objects(self, kind, notes, parts)
     }
 
-    /// Collects the result of [`Self::each`].
-    pub(crate) fn all<S: DeserializeOwned>(&self, kind: Kind, notes: &mut Vec<String>) -> Vec<Object<'_, S>> {
-        self.each(kind, notes).collect()
+    /// Collects the result of [`Self::parse_each`].
+    pub(crate) fn parse_all<S: DeserializeOwned>(&self, kind: Kind, notes: &mut Vec<String>) -> Vec<Object<'_, S>> {
+        self.parse_each(kind, notes).collect()
     }
 
-    /// Like [`Self::all`], for a kind whose fields are at the top level instead of in `spec`.
-    pub(crate) fn all_flat<S: DeserializeOwned>(
+    /// Like [`Self::parse_all`], for a kind whose fields are at the top level instead of in `spec`.
+    pub(crate) fn parse_all_flat<S: DeserializeOwned>(
         &self,
         kind: Kind,
         notes: &mut Vec<String>,
     ) -> Vec<Object<'_, S>> {
         let flat = |object: &Manifest| {
-            Ok(Parts {
+            Ok(ObjectParts {
                 metadata: parts::<Option<IgnoredAny>>(object)?.metadata,
-                spec: object.read()?,
+                spec: object.parse()?,
             })
         };
-        read(self, kind, notes, flat).collect()
+        parse_objects(self, kind, notes, flat).collect()
     }
 }
 
@@ -101,8 +101,8 @@ pub(crate) fn array_items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<Parts<S>, String> {
-    let mut parts: Parts<S> = object.read()?;
+fn parts<S: DeserializeOwned>(object: &Manifest) -> Result<ObjectParts<S>, String> {
+    let mut parts: ObjectParts<S> = object.parse()?;
     parts.metadata.resource_version = object.version().unwrap_or_default().to_owned();
     Ok(parts)
 }
@@ -118,19 +118,19 @@ pub(crate) fn with_prefix<'a>(
 }
 
 /// The parts of an annotation that lists some.
-pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 
-fn read<'o, S>(
+fn parse_objects<'o, S>(
     objects: &'o Objects,
     kind: Kind,
     notes: &mut Vec<String>,
-    parts: impl Fn(&Manifest) -> Result<Parts<S>, String>,
+    parts: impl Fn(&Manifest) -> Result<ObjectParts<S>, String>,
 ) -> impl Iterator<Item = Object<'o, S>> {
-    objects.of(kind).filter_map(move |(name, object)| {
-        let note = |error| notes.push(format!("{}{error}", invalid(kind, name)));
-        let Parts { metadata, spec } = parts(object).map_err(note).ok()?;
+    objects.iter(kind).filter_map(move |(name, object)| {
+        let note = |error| notes.push(format!("{}{error}", invalid_prefix(kind, name)));
+        let ObjectParts { metadata, spec } = parts(object).map_err(note).ok()?;
         Some(Object {
             name,
             metadata,
@@ -141,31 +141,31 @@ fn read<'o, S>(
 }
 
 /// The start of the note about an object that cannot be parsed.
-pub(crate) fn invalid(kind: Kind, name: &Name) -> String {
+pub(crate) fn invalid_prefix(kind: Kind, name: &Name) -> String {
     format!("ignoring invalid {} {name}: ", kind.resource().kind)
 }
 
 /// A part of an object that may be another than this version knows.
 #[derive(Clone, Debug)]
-pub(crate) enum Part<T> {
-    Known(T),
+pub(crate) enum Lenient<T> {
+    Valid(T),
     /// Why it could not be read.
-    Unknown(String),
+    Invalid(String),
 }
 
-impl<T> Part<T> {
-    pub(crate) fn known(&self) -> Option<&T> {
+impl<T> Lenient<T> {
+    pub(crate) fn valid(&self) -> Option<&T> {
         match self {
-            Self::Known(part) => Some(part),
-            Self::Unknown(_) => None,
+            Self::Valid(part) => Some(part),
+            Self::Invalid(_) => None,
         }
     }
 }
 
-impl<'de, T: DeserializeOwned> Deserialize<'de> for Part<T> {
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Lenient<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        Ok(T::deserialize(value).map_or_else(|error| Self::Unknown(error.to_string()), Self::Known))
+        Ok(T::deserialize(value).map_or_else(|error| Self::Invalid(error.to_string()), Self::Valid))
     }
 }
 

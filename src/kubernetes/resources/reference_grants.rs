@@ -12,7 +12,7 @@ pub(crate) struct Grants(BTreeMap<String, Vec<ReferenceGrantSpec>>);
 impl Grants {
     pub(crate) fn read(objects: &Objects, notes: &mut Vec<String>) -> Self {
         let mut grants = BTreeMap::<_, Vec<_>>::new();
-        for grant in objects.all(Kind::ReferenceGrant, notes) {
+        for grant in objects.parse_all(Kind::ReferenceGrant, notes) {
             let namespace = grant.name.namespace.clone();
             grants.entry(namespace).or_default().push(grant.spec);
         }
@@ -20,7 +20,7 @@ impl Grants {
     }
 
     /// Whether objects of the kind `from` in `namespace` may refer to the `target` of the kind `to`.
-    pub(crate) fn permit(&self, (from, namespace): (Kind, &str), to: Kind, target: &Name) -> bool {
+    pub(crate) fn permits(&self, (from, namespace): (Kind, &str), to: Kind, target: &Name) -> bool {
         let (from, to) = (from.resource(), to.resource());
         let mut grants = self.0.get(&target.namespace).into_iter().flatten();
         target.namespace == namespace

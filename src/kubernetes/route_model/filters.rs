@@ -9,35 +9,35 @@ use crate::document::section_of;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Filters {
     /// For every request, whatever becomes of it.
-    pub(crate) always: Vec<(&'static str, Item)>,
+    pub(crate) common: Vec<(&'static str, Item)>,
     /// Only for requests that go upstream.
-    pub(crate) upstream: Vec<(&'static str, Item)>,
+    pub(crate) forward: Vec<(&'static str, Item)>,
     /// Instead of an upstream.
-    pub(crate) redirect: Option<RedirectTo>,
+    pub(crate) redirect: Option<RedirectAction>,
 }
 
 impl Filters {
     /// The `rewrite` section, which is added if there is none. The caller must not leave it empty.
     pub(crate) fn rewrite(&mut self, origin: &Origin) -> &mut Item {
-        let index = self.upstream.iter().position(|(key, _)| *key == "rewrite");
+        let index = self.forward.iter().position(|(key, _)| *key == "rewrite");
         let index = index.unwrap_or_else(|| {
-            self.upstream.push(("rewrite", Item::section(origin)));
-            self.upstream.len() - 1
+            self.forward.push(("rewrite", Item::section(origin)));
+            self.forward.len() - 1
         });
-        &mut self.upstream[index].1
+        &mut self.forward[index].1
     }
 }
 
 /// Where clients are sent.
 #[derive(Clone, Debug)]
-pub(crate) struct RedirectTo {
+pub(crate) struct RedirectAction {
     pub(crate) item: Item,
     /// Whether the port is that of the listener.
-    pub(crate) has_listeners_port: bool,
+    pub(crate) uses_listener_port: bool,
 }
 
 /// An origin, in whose host a `*` stands for any number of labels.
-pub(crate) fn origin_match(text: &str, origin: &Origin) -> Item {
+pub(crate) fn cors_origin_match(text: &str, origin: &Origin) -> Item {
     if !text.contains('*') {
         return Item::text(origin, text);
     }

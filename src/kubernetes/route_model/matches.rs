@@ -16,10 +16,10 @@ pub(crate) struct Match {
     pub(crate) path: Path,
     pub(crate) method: Option<String>,
     /// By name in lower case.
-    pub(crate) headers: BTreeMap<String, Compared>,
-    pub(crate) query: BTreeMap<String, Compared>,
-    /// Only requests over `http`.
-    pub(crate) is_plain: bool,
+    pub(crate) headers: BTreeMap<String, ValueMatch>,
+    pub(crate) query: BTreeMap<String, ValueMatch>,
+    /// Only requests over `from_http`.
+    pub(crate) is_plain_http: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,7 +28,7 @@ pub(crate) enum Path {
     /// Whole segments.
     Prefix(String),
     /// Characters.
-    Start(String),
+    StartsWith(String),
     Regex(String),
 }
 
@@ -42,13 +42,13 @@ impl Path {
 
 /// What a value is compared with.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Compared {
+pub(crate) enum ValueMatch {
     Exact(String),
     Regex(String),
 }
 
 /// Without the text: it may be a credential.
-impl std::fmt::Debug for Compared {
+impl std::fmt::Debug for ValueMatch {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Exact(_) => "Exact",
@@ -65,7 +65,7 @@ impl Default for Match {
             method: None,
             headers: BTreeMap::new(),
             query: BTreeMap::new(),
-            is_plain: false,
+            is_plain_http: false,
         }
     }
 }
@@ -80,25 +80,25 @@ impl From<Path> for Match {
 }
 
 impl Match {
-    pub(crate) fn http(spec: &HttpMatch) -> Result<Self, Problem> {
+    pub(crate) fn from_http(spec: &HttpMatch) -> Result<Self, Problem> {
         let value = spec.path.value.as_deref().unwrap_or("/");
         let path = match spec.path.r#type.as_deref().unwrap_or("PathPrefix") {
-            "Exact" => Path::Exact(normal(value)?),
-            "PathPrefix" => Path::Prefix(normal(shortened(value))?),
+            "Exact" => Path::Exact(normalize_path(value)?),
+            "PathPrefix" => Path::Prefix(normalize_path(trim_trailing_slash(value))?),
             "RegularExpression" => Path::Regex(value.to_owned()),
-            other => return Err(unknown("path", other)),
+            other => return Err(unknown_match_type("path", other)),
         };
         Ok(Self {
             path,
             method: spec.method.clone(),
-            headers: compared(&spec.headers, str::to_ascii_lowercase)?,
-            query: compared(&spec.query_params, str::to_owned)?,
-            is_plain: false,
+            headers: value_matches(&spec.headers, str::to_ascii_lowercase)?,
+            query: value_matches(&spec.query_params, str::to_owned)?,
+            is_plain_http: false,
         })
     }
 
     /// Calls of gRPC are requests for `/SERVICE/METHOD`.
-    pub(crate) fn grpc(spec: &GrpcMatch) -> Result<Self, Problem> {
+    pub(crate) fn from_grpc(spec: &GrpcMatch) -> Result<Self, Problem> {
         let (service, method) = (&*spec.method.service, &*spec.method.method);
         let or_any = |text: &str| match text {
             "" => "[^/]+".to_owned(),
@@ -106,27 +106,27 @@ impl Match {
         };
         let path = match (spec.method.r#type.as_deref().unwrap_or("Exact"), service, method) {
             (_, "", "") => Path::Prefix("/".to_owned()),
-            ("Exact", service, "") => Path::Prefix(normal(&format!("/{service}"))?),
+            ("Exact", service, "") => Path::Prefix(normalize_path(&format!("/{service}"))?),
             ("Exact", "", method) => Path::Regex(format!("/[^/]+/{method}")),
-            ("Exact", service, method) => Path::Exact(normal(&format!("/{service}/{method}"))?),
+            ("Exact", service, method) => Path::Exact(normalize_path(&format!("/{service}/{method}"))?),
             ("RegularExpression", service, method) => {
                 Path::Regex(format!("/{}/{}", or_any(service), or_any(method)))
             }
-            (other, ..) => return Err(unknown("method", other)),
+            (other, ..) => return Err(unknown_match_type("method", other)),
         };
         Ok(Self {
             path,
-            headers: compared(&spec.headers, str::to_ascii_lowercase)?,
+            headers: value_matches(&spec.headers, str::to_ascii_lowercase)?,
             ..Self::default()
         })
     }
 
     /// Its regular expressions.
     pub(crate) fn patterns(&self) -> impl Iterator<Item = &str> {
-        let compared = self.headers.values().chain(self.query.values());
-        let values = compared.filter_map(|one| match one {
-            Compared::Regex(pattern) => Some(&**pattern),
-            Compared::Exact(_) => None,
+        let conditions = self.headers.values().chain(self.query.values());
+        let values = conditions.filter_map(|one| match one {
+            ValueMatch::Regex(pattern) => Some(&**pattern),
+            ValueMatch::Exact(_) => None,
         });
         values.chain(match &self.path {
             Path::Regex(pattern) => Some(&**pattern),
@@ -137,7 +137,7 @@ impl Match {
     /// Returns a copy that matches only plain HTTP requests.
     pub(crate) fn for_plain_http(&self) -> Self {
         Self {
-            is_plain: true,
+            is_plain_http: true,
             ..self.clone()
         }
     }
@@ -153,7 +153,7 @@ impl Match {
         match &self.path {
             Path::Exact(path) => item.set("path", path),
             Path::Prefix(path) => item.set("path_prefix", path),
-            Path::Start(path) => item.set("path_starts_with", path),
+            Path::StartsWith(path) => item.set("path_starts_with", path),
             Path::Regex(pattern) => item.set("path_regex", pattern),
         }
         if let Some(method) = &self.method {
@@ -161,12 +161,12 @@ impl Match {
         }
         for (key, conditions) in [("headers", &self.headers), ("query", &self.query)] {
             let mut section = Item::section(origin);
-            for (name, compared) in conditions {
-                section.put(name, compared.to_item(origin));
+            for (name, value) in conditions {
+                section.put(name, value.to_item(origin));
             }
             put_unless_empty(&mut item, key, section);
         }
-        if self.is_plain {
+        if self.is_plain_http {
             item.set("scheme", "http");
         }
         if priority > 0 {
@@ -176,7 +176,7 @@ impl Match {
     }
 }
 
-impl Compared {
+impl ValueMatch {
     fn to_item(&self, origin: &Origin) -> Item {
         match self {
             Self::Exact(text) => Item::text(origin, text),
@@ -186,39 +186,39 @@ impl Compared {
 }
 
 /// The conditions by name, of which the first of each counts.
-fn compared(
+fn value_matches(
     values: &[NamedValue],
     name: impl Fn(&str) -> String,
-) -> Result<BTreeMap<String, Compared>, Problem> {
+) -> Result<BTreeMap<String, ValueMatch>, Problem> {
     let mut conditions = BTreeMap::new();
     for one in values {
-        let compared = match one.r#type.as_deref().unwrap_or("Exact") {
-            "Exact" => Compared::Exact(one.value.clone()),
-            "RegularExpression" => Compared::Regex(one.value.clone()),
-            other => return Err(unknown("header or query parameter", other)),
+        let value = match one.r#type.as_deref().unwrap_or("Exact") {
+            "Exact" => ValueMatch::Exact(one.value.clone()),
+            "RegularExpression" => ValueMatch::Regex(one.value.clone()),
+            other => return Err(unknown_match_type("header or query parameter", other)),
         };
-        conditions.entry(name(&one.name)).or_insert(compared);
+        conditions.entry(name(&one.name)).or_insert(value);
     }
     Ok(conditions)
 }
 
 /// A path in the one form that requests have.
-pub(crate) fn normal(path: &str) -> Result<String, Problem> {
-    let normal = normalize(path, EscapedSlashes::Refuse);
-    normal.map(String::from).map_err(|error| {
-        let why = error.message();
-        unsupported(format!("invalid path `{path}`: {why}"))
+pub(crate) fn normalize_path(path: &str) -> Result<String, Problem> {
+    let result = normalize(path, EscapedSlashes::Refuse);
+    result.map(String::from).map_err(|error| {
+        let reason = error.message();
+        unsupported(format!("invalid path `{path}`: {reason}"))
     })
 }
 
 /// A prefix without the slash at its end, which says nothing.
-pub(crate) fn shortened(prefix: &str) -> &str {
+pub(crate) fn trim_trailing_slash(prefix: &str) -> &str {
     match prefix.strip_suffix('/') {
         Some(shorter) if !shorter.is_empty() => shorter,
         _ => prefix,
     }
 }
 
-fn unknown(what: &str, how: &str) -> Problem {
-    unsupported(format!("{what} match type `{how}` is not supported"))
+fn unknown_match_type(subject: &str, match_type: &str) -> Problem {
+    unsupported(format!("{subject} match type `{match_type}` is not supported"))
 }

@@ -3,7 +3,7 @@
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use super::filters::{Filters, RedirectTo};
+use super::filters::{Filters, RedirectAction};
 use super::matches::Match;
 use crate::backend::Upstream;
 use crate::document::{section_of, text_at};
@@ -18,14 +18,14 @@ pub(crate) struct Rule {
     /// What tells it from the others of its route: its name, else its number.
     pub(crate) label: String,
     /// The label under which `by: route` counts it, if it is a variant of another rule.
-    pub(crate) counted_as: Option<String>,
+    pub(crate) counter_label: Option<String>,
     /// Empty where it is left out.
     pub(crate) matches: Vec<Match>,
     pub(crate) action: Action,
-    /// Which of Kong's plugins hold for it: see [`crate::kong::Terms`].
-    pub(crate) class: usize,
+    /// Which of Kong's plugins hold for it: see [`crate::kong::KongConfig`].
+    pub(crate) plugin_set: usize,
     /// What of it cannot be done. Its requests are answered with an error then, or by other rules if it is left out.
-    pub(crate) broken: Option<Problem>,
+    pub(crate) problem: Option<Problem>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ pub(crate) struct Action {
     /// The authentication service, and the `external_auth` section without its name.
     pub(crate) external_auth: Option<Box<(Upstream, Item)>>,
     /// The answer where there is no backend.
-    pub(crate) failure: u16,
+    pub(crate) error_status: u16,
 }
 
 /// One of several that share the requests of a rule.
@@ -57,47 +57,47 @@ impl Rule {
     pub(crate) fn new(label: String, matches: Vec<Match>, action: Action) -> Self {
         Self {
             label,
-            counted_as: None,
+            counter_label: None,
             matches,
             action,
-            class: 0,
-            broken: None,
+            plugin_set: 0,
+            problem: None,
         }
     }
 
     /// Whether it only redirects or rejects the plain HTTP requests of an HTTPS-only rule.
     pub(crate) fn is_for_plain_http(&self) -> bool {
-        !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain)
+        !self.matches.is_empty() && self.matches.iter().all(|one| one.is_plain_http)
     }
     /// Takes it out of the table of routes, which is full.
-    pub(crate) fn leave_out(&mut self) {
+    pub(crate) fn omit(&mut self) {
         self.matches.clear();
         let message = "the maximum number of routes, matches or backends has been reached";
-        self.broken = Some(unsupported(message));
+        self.problem = Some(unsupported(message));
     }
 
     /// Answers its requests with an error, since `problem` keeps them from what they ask for.
-    pub(crate) fn refuse(&mut self, problem: Problem) {
-        self.action = Action::failing(self.action.failure);
-        self.broken = Some(problem);
+    pub(crate) fn reject(&mut self, problem: Problem) {
+        self.action = Action::error(self.action.error_status);
+        self.problem = Some(problem);
     }
 }
 
 impl Action {
     /// An answer of `status` to everybody.
-    pub(crate) fn failing(status: u16) -> Self {
+    pub(crate) fn error(status: u16) -> Self {
         Self {
-            failure: status,
+            error_status: status,
             ..Self::default()
         }
     }
 
     /// Sends everybody elsewhere.
-    pub(crate) fn redirecting(item: Item) -> Self {
-        let mut action = Self::failing(404);
-        action.filters.redirect = Some(RedirectTo {
+    pub(crate) fn redirect(item: Item) -> Self {
+        let mut action = Self::error(404);
+        action.filters.redirect = Some(RedirectAction {
             item,
-            has_listeners_port: false,
+            uses_listener_port: false,
         });
         action
     }
@@ -106,7 +106,7 @@ impl Action {
     pub(crate) fn upstreams(&self) -> impl Iterator<Item = &Upstream> {
         let backends = self.backends.iter().filter_map(|one| one.upstream.as_ref());
         let mirrors = self.mirrors.iter().map(|(upstream, _)| upstream);
-        backends.chain(mirrors).filter(|_| self.goes_upstream())
+        backends.chain(mirrors).filter(|_| self.forwards())
     }
 
     /// Its backends and mirrors.
@@ -132,24 +132,24 @@ impl Action {
 
     /// The regular expression by which it changes the path.
     pub(crate) fn path_pattern(&self) -> Option<&str> {
-        let rewrite = self.filters.upstream.iter().find(|(key, _)| *key == "rewrite");
+        let rewrite = self.filters.forward.iter().find(|(key, _)| *key == "rewrite");
         let redirect = self.filters.redirect.as_ref().map(|redirect| &redirect.item);
         text_at(redirect.or(rewrite.map(|(_, item)| item))?, "regex")
     }
 
     /// Whether it answers all requests with a server error.
     pub(crate) fn is_server_error(&self) -> bool {
-        self.filters.redirect.is_none() && !self.goes_upstream() && self.failure >= 500
+        self.filters.redirect.is_none() && !self.forwards() && self.error_status >= 500
     }
 
-    fn goes_upstream(&self) -> bool {
+    fn forwards(&self) -> bool {
         let takes = |backend: &Backend| backend.upstream.is_some() && backend.weight > 0;
         self.filters.redirect.is_none() && self.backends.iter().any(takes)
     }
 
     /// Adds to `route` what holds for every request, whoever answers it.
-    pub(crate) fn put_always(&self, route: &mut Item) {
-        for (key, item) in &self.filters.always {
+    pub(crate) fn put_common(&self, route: &mut Item) {
+        for (key, item) in &self.filters.common {
             route.put(*key, item.clone());
         }
     }
@@ -157,21 +157,21 @@ impl Action {
     /// Adds to `route` what becomes of its requests. `port` is where clients of the listener connect.
     pub(crate) fn put_into(&self, route: &mut Item, port: Option<u16>) {
         let origin = route.origin().clone();
-        self.put_always(route);
+        self.put_common(route);
         if let Some(redirect) = &self.filters.redirect {
             let mut item = redirect.item.clone();
-            if let Some(port) = port.filter(|_| redirect.has_listeners_port) {
+            if let Some(port) = port.filter(|_| redirect.uses_listener_port) {
                 item.set("port", port);
             }
             route.put("redirect", item);
             return;
         }
-        if !self.goes_upstream() {
-            route.put("respond", section_of(&origin, &[("status", &self.failure)]));
+        if !self.forwards() {
+            route.put("respond", section_of(&origin, &[("status", &self.error_status)]));
             return;
         }
         self.put_external_auth(route, Upstream::name);
-        for (key, item) in &self.filters.upstream {
+        for (key, item) in &self.filters.forward {
             route.put(*key, item.clone());
         }
         if let [only] = &self.backends[..]
@@ -179,7 +179,7 @@ impl Action {
         {
             route.set("upstream", upstream.name());
         } else {
-            let backends = self.backends.iter().map(|one| one.to_item(self.failure, &origin));
+            let backends = self.backends.iter().map(|one| one.to_item(self.error_status, &origin));
             route.put("upstreams", Item::list(&origin, backends));
         }
         if !self.mirrors.is_empty() {
@@ -191,15 +191,15 @@ impl Action {
     }
 
     /// Routes with all in it that came from texts of the object, for [`dry_run::problems`]. What was worked out is right.
-    pub(crate) fn judged(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
+    pub(crate) fn dry_run_routes(&self, matches: &[Match], origin: &Origin) -> Vec<Item> {
         let mut route = Item::section(origin);
         let matches = matches.iter().map(|one| one.to_item(origin, 0));
         route.put("matches", Item::list(origin, matches));
-        self.put_always(&mut route);
+        self.put_common(&mut route);
         match &self.filters.redirect {
             Some(redirect) => {
                 let mut item = redirect.item.clone();
-                if redirect.has_listeners_port {
+                if redirect.uses_listener_port {
                     item.set("port", 80);
                 }
                 route.put("redirect", item);
@@ -207,7 +207,7 @@ impl Action {
             None => {
                 route.set("upstream", dry_run::UPSTREAM);
                 self.put_external_auth(&mut route, |_| dry_run::UPSTREAM.to_owned());
-                let texts = self.filters.upstream.iter();
+                let texts = self.filters.forward.iter();
                 for (key, item) in texts.filter(|(key, _)| !key.ends_with("_timeout")) {
                     route.put(*key, item.clone());
                 }
@@ -234,7 +234,7 @@ impl Backend {
         }
     }
 
-    fn to_item(&self, failure: u16, origin: &Origin) -> Item {
+    fn to_item(&self, error_status: u16, origin: &Origin) -> Item {
         let mut item = section_of(origin, &[("weight", &self.weight)]);
         match &self.upstream {
             Some(upstream) => {
@@ -243,7 +243,7 @@ impl Backend {
                     item.put("request_headers", headers.clone());
                 }
             }
-            None => item.set("status", failure),
+            None => item.set("status", error_status),
         }
         item
     }

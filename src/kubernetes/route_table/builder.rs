@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::host_precedence::Claims;
-use super::table::{Attached, ProxyRoute, Socket, Table};
+use super::host_precedence::HostClaims;
+use super::table::{PolicyTargetId, ProxyRoute, GatewayPort, RouteTable};
 use crate::backend::Upstream;
-use crate::gateway_api::{Attachment, Entrance, Gateway, INGRESSES, Listener};
-use crate::resources::{Hostname, Kind, Name, hashed};
+use crate::gateway_api::{Attachment, ServiceState, Gateway, INGRESS_GATEWAY, Listener};
+use crate::resources::{Hostname, Kind, Name, with_hash};
 use crate::route_model::{Route, Rule};
 
 /// The maximum number of listeners.
@@ -16,28 +16,28 @@ const LISTENER_NAME_BYTES_MAX: usize = 253;
 
 /// A variant of a rule. Listeners with equal variants share one proxy route.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Variant {
+struct RuleVariant {
     priority: u16,
     hosts: Vec<Hostname>,
     /// The indexes of the matches in the rule.
     matches: Vec<usize>,
     port: Option<u16>,
-    limits: BTreeSet<Attached>,
+    limits: BTreeSet<PolicyTargetId>,
     /// The index of the Gateway whose client certificate the backends get.
-    client: Option<usize>,
+    client_gateway: Option<usize>,
     /// The backends are called over TLS because the listener has it.
-    follows_tls: bool,
+    uses_listener_tls: bool,
 }
 
 /// Builds the table of `routes`, which are in the order of precedence. `policies_of` returns the limit policies of a Gateway's listener.
 pub(crate) fn build<'r>(
     gateways: &[Gateway<'_>],
-    entrances: &[Entrance],
+    entrances: &[ServiceState],
     routes: &'r [Route<'_>],
     attachments: &[Vec<Attachment>],
-    policies_of: impl Fn(&Name, &Listener) -> BTreeSet<Attached>,
-) -> Table<'r> {
-    let of_host = |socket: &Socket, host: &Hostname| {
+    policies_of: impl Fn(&Name, &Listener) -> BTreeSet<PolicyTargetId>,
+) -> RouteTable<'r> {
+    let of_host = |socket: &GatewayPort, host: &Hostname| {
         let gateway = &gateways[socket.gateway];
         // Only the most specific listener serves a host.
         let listeners = socket.listeners_in(gateways);
@@ -47,11 +47,11 @@ pub(crate) fn build<'r>(
             policies_of(gateway.object.name, listener)
         })
     };
-    let mut table = Table::default();
-    let mut sockets = sockets(gateways, entrances, &mut table.unserved);
-    let mut claims: Vec<Claims> = sockets
+    let mut table = RouteTable::default();
+    let mut sockets = sockets(gateways, entrances, &mut table.unserved_gateways);
+    let mut claims: Vec<HostClaims> = sockets
         .iter()
-        .map(|socket| Claims::of(socket, gateways, routes, attachments))
+        .map(|socket| HostClaims::new(socket, gateways, routes, attachments))
         .collect();
     let mut wanted = Vec::new();
     for (position, route) in routes.iter().enumerate() {
@@ -77,19 +77,19 @@ pub(crate) fn build<'r>(
         wanted.push((
             (&object.metadata.creation_timestamp, object.name),
             Err(index),
-            claims.closing_routes(socket),
+            claims.not_found_routes(socket),
         ));
     }
     // The oldest objects get capacity first, regardless of their precedence.
     wanted.sort_by_key(|(age, ..)| *age);
     let mut dropped = BTreeSet::new();
     for (_, source, new) in wanted {
-        match (table.room.take(&new), source) {
+        match (table.capacity.try_reserve(&new), source) {
             (true, _) => table.routes.extend(new),
-            (false, Ok(rule)) => drop(table.left_out.insert(rule)),
+            (false, Ok(rule)) => drop(table.omitted_rules.insert(rule)),
             // Without its closing routes, a port would let one listener answer for the hosts of another.
             (false, Err(socket)) => {
-                table.unserved.insert(sockets[socket].gateway);
+                table.unserved_gateways.insert(sockets[socket].gateway);
                 dropped.insert(sockets[socket].name.clone());
             }
         }
@@ -107,7 +107,7 @@ pub(crate) fn build<'r>(
 }
 
 /// Returns the ports to listen on, and adds the Gateways that exceed the maximum to `unserved`.
-fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance], unserved: &mut BTreeSet<usize>) -> Vec<Socket> {
+fn sockets(gateways: &[Gateway<'_>], entrances: &[ServiceState], unserved: &mut BTreeSet<usize>) -> Vec<GatewayPort> {
     let mut sockets = Vec::new();
     for (position, (gateway, entrance)) in gateways.iter().zip(entrances).enumerate() {
         for (port, pod_port) in &entrance.ports {
@@ -116,10 +116,10 @@ fn sockets(gateways: &[Gateway<'_>], entrances: &[Entrance], unserved: &mut BTre
             let listeners: Vec<_> = listeners.map(|(index, _)| index).collect();
             let is_served = gateway.problem.is_none() && !listeners.is_empty();
             // The two ports of the Ingresses come last, and always have room.
-            if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESSES {
+            if is_served && sockets.len() >= LISTENERS_MAX - 2 && gateway.object.name.name != INGRESS_GATEWAY {
                 unserved.insert(position);
             } else if is_served {
-                sockets.push(Socket {
+                sockets.push(GatewayPort {
                     name: listener_name(gateway.object.name, *port),
                     gateway: position,
                     port: *port,
@@ -142,7 +142,7 @@ fn listener_name(gateway: &Name, port: u16) -> String {
     if name.len() <= LISTENER_NAME_BYTES_MAX {
         name
     } else {
-        hashed(&name, &name)
+        with_hash(&name, &name)
     }
 }
 
@@ -150,15 +150,15 @@ fn listener_name(gateway: &Name, port: u16) -> String {
 fn variants(
     route: usize,
     rule: &Rule,
-    sockets: &[Socket],
-    claims: &mut [Claims],
-    limits: &dyn Fn(&Socket, &Hostname) -> BTreeSet<Attached>,
-) -> BTreeMap<Variant, Vec<String>> {
+    sockets: &[GatewayPort],
+    claims: &mut [HostClaims],
+    limits: &dyn Fn(&GatewayPort, &Hostname) -> BTreeSet<PolicyTargetId>,
+) -> BTreeMap<RuleVariant, Vec<String>> {
     let redirect = rule.action.filters.redirect.as_ref();
-    let needs_port = redirect.is_some_and(|redirect| redirect.has_listeners_port);
+    let needs_port = redirect.is_some_and(|redirect| redirect.uses_listener_port);
     let needs_client = rule.action.upstreams().any(Upstream::lacks_client_certificate);
     let may_follow_tls = rule.action.upstreams().any(|one| one.listener_tls.is_some());
-    let mut variants = BTreeMap::<Variant, Vec<String>>::new();
+    let mut variants = BTreeMap::<RuleVariant, Vec<String>>::new();
     for (socket, claims) in sockets.iter().zip(claims) {
         for ((priority, _, matches), hosts) in claims.claim(route, rule) {
             let mut by_limits = BTreeMap::<_, Vec<_>>::new();
@@ -166,14 +166,14 @@ fn variants(
                 by_limits.entry(limits(socket, &host)).or_default().push(host);
             }
             for (limits, hosts) in by_limits {
-                let variant = Variant {
+                let variant = RuleVariant {
                     priority,
                     hosts,
                     matches: matches.clone(),
                     port: needs_port.then_some(socket.port),
                     limits,
-                    client: (needs_client && socket.has_client_certificate).then_some(socket.gateway),
-                    follows_tls: may_follow_tls && socket.has_tls,
+                    client_gateway: (needs_client && socket.has_client_certificate).then_some(socket.gateway),
+                    uses_listener_tls: may_follow_tls && socket.has_tls,
                 };
                 variants.entry(variant).or_default().push(socket.name.clone());
             }
@@ -185,22 +185,22 @@ fn variants(
 fn proxy_route<'r>(
     (route, rule): (&'r Route<'_>, &'r Rule),
     number: usize,
-    variant: Variant,
+    variant: RuleVariant,
     listeners: Vec<String>,
     gateways: &[Gateway<'_>],
 ) -> ProxyRoute<'r> {
     let mut action = std::borrow::Cow::Borrowed(&rule.action);
-    if let Some(gateway) = variant.client.map(|index| &gateways[index])
+    if let Some(gateway) = variant.client_gateway.map(|index| &gateways[index])
         && let Some(Ok(certificate)) = &gateway.client_certificate
     {
         for upstream in action.to_mut().upstreams_mut() {
-            upstream.present(certificate, gateway.object.name);
+            upstream.set_client_cert(certificate, gateway.object.name);
         }
     }
-    if variant.follows_tls {
+    if variant.uses_listener_tls {
         for upstream in action.to_mut().upstreams_mut() {
             if let Some(tls) = upstream.listener_tls.take() {
-                upstream.secure(*tls);
+                upstream.override_tls(*tls);
             }
         }
     }
@@ -212,7 +212,7 @@ fn proxy_route<'r>(
     let Name { namespace, name } = route.name;
     // Kubernetes names have no underscores, so the result is unambiguous.
     let named = |label: &str| format!("{kind}_{namespace}_{name}_{label}");
-    let key = named(rule.counted_as.as_ref().unwrap_or(&rule.label));
+    let key = named(rule.counter_label.as_ref().unwrap_or(&rule.label));
     let mut name = named(&rule.label);
     if number > 0 {
         name.push_str(&format!("_{number}"));
@@ -228,7 +228,7 @@ fn proxy_route<'r>(
         priority: variant.priority,
         port: variant.port,
         limits: variant.limits,
-        class: rule.class,
+        plugin_set: rule.plugin_set,
         source: None,
         action,
     }

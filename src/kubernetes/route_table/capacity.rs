@@ -10,19 +10,19 @@ use crate::route_model::Match;
 
 /// The remaining capacity of the route table.
 #[derive(Debug)]
-pub(super) struct Room {
-    /// In the order of [`Self::take`].
-    left: [usize; 6],
+pub(super) struct Capacity {
+    /// In the order of [`Self::try_reserve`].
+    remaining: [usize; 6],
     upstreams: BTreeSet<String>,
     /// Keeping them saves compiling them again for the configuration.
     patterns: BTreeMap<String, Pattern>,
 }
 
-impl Default for Room {
+impl Default for Capacity {
     /// With one route and match reserved for the placeholder.
     fn default() -> Self {
         Self {
-            left: [
+            remaining: [
                 maxima::ROUTES - 1,
                 maxima::HOST_MATCHES - 1,
                 maxima::LISTENER_MATCHES - 1,
@@ -36,9 +36,9 @@ impl Default for Room {
     }
 }
 
-impl Room {
+impl Capacity {
     /// Takes what `routes` need, if that much is left.
-    pub(super) fn take(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
+    pub(super) fn try_reserve(&mut self, routes: &[ProxyRoute<'_>]) -> bool {
         let pairs = |route: &ProxyRoute<'_>| route.hosts.len() * route.matches.len();
         let upstreams = routes.iter().flat_map(|route| route.action.all_upstreams());
         let upstreams: BTreeSet<_> = upstreams
@@ -64,10 +64,10 @@ impl Room {
             patterns.values().filter(|pattern| pattern.is_large()).count(),
             upstreams.len(),
         ];
-        if needed.iter().zip(&self.left).any(|(needed, left)| needed > left) {
+        if needed.iter().zip(&self.remaining).any(|(needed, left)| needed > left) {
             return false;
         }
-        for (left, needed) in self.left.iter_mut().zip(needed) {
+        for (left, needed) in self.remaining.iter_mut().zip(needed) {
             *left -= needed;
         }
         self.upstreams.extend(upstreams);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use weir_config::Origin;
 
-use super::table::{ProxyRoute, Socket};
-use crate::gateway_api::{Attachment, Gateway, listeners_at};
+use super::table::{ProxyRoute, GatewayPort};
+use crate::gateway_api::{Attachment, Gateway, attached_listeners};
 use crate::resources::Hostname;
 use crate::route_model::{Action, Match, Route, Rule};
 
@@ -14,71 +14,71 @@ const PRIORITY_MAX: usize = 10_000;
 
 /// The precedence of a host: by the listener's hostname, then by the route's. A wildcard for one label precedes one for any depth. The
 /// route's tier breaks ties.
-type Level = ((usize, usize), (usize, usize), (bool, usize));
+type HostPrecedence = ((usize, usize), (usize, usize), (bool, usize));
 
 /// The assignment of one socket's hosts to routes.
-pub(super) struct Claims {
+pub(super) struct HostClaims {
     /// By route index: its hosts, each with the priority of its matches.
     hosts: BTreeMap<usize, BTreeMap<Hostname, u16>>,
     /// Hosts whose unmatched requests must not reach a less specific listener, each with the priority of its 404 route.
-    closed: BTreeMap<Hostname, u16>,
+    isolated_hosts: BTreeMap<Hostname, u16>,
     /// The combinations of priority, host and match that already have a rule.
-    taken: HashSet<(u16, Hostname, Match)>,
+    claimed: HashSet<(u16, Hostname, Match)>,
 }
 
-impl Claims {
-    pub(super) fn of(
-        socket: &Socket,
+impl HostClaims {
+    pub(super) fn new(
+        socket: &GatewayPort,
         gateways: &[Gateway<'_>],
         routes: &[Route<'_>],
         attachments: &[Vec<Attachment>],
     ) -> Self {
         let listeners = &gateways[socket.gateway].listeners;
-        let here: Vec<_> = socket.listeners_in(gateways).map(|one| &one.hostname).collect();
-        let mut levels = BTreeMap::<usize, BTreeMap<Hostname, Level>>::new();
+        let hostnames: Vec<_> = socket.listeners_in(gateways).map(|one| &one.hostname).collect();
+        let mut levels = BTreeMap::<usize, BTreeMap<Hostname, HostPrecedence>>::new();
         for (position, (route, attachments)) in routes.iter().zip(attachments).enumerate() {
-            let attached = listeners_at(attachments, socket.gateway);
+            let attached = attached_listeners(attachments, socket.gateway);
             for listener in attached.iter().filter(|index| socket.listeners.contains(index)) {
                 let hostname = &listeners[*listener].hostname;
                 for written in &route.hostnames {
-                    let Some(host) = written.shared(hostname) else {
+                    let Some(host) = written.intersection(hostname) else {
                         continue;
                     };
                     let is_more_specific = |other: &&Hostname| {
                         *other != hostname && hostname.covers(other) && other.covers(host)
                     };
-                    if here.iter().any(is_more_specific) {
+                    if hostnames.iter().any(is_more_specific) {
                         continue;
                     }
-                    let tier = route.tiers.get(written).copied().unwrap_or(0);
+                    let rank = route.host_ranks.get(written).copied().unwrap_or(0);
                     let level = (
                         hostname.precedence(),
                         written.precedence(),
-                        (matches!(written, Hostname::Child(_)), tier),
+                        (matches!(written, Hostname::OneLabelWildcard(_)), rank),
                     );
                     let of_route = levels.entry(position).or_default();
-                    let known = of_route.entry(host.clone()).or_insert(level);
-                    *known = level.max(*known);
+                    let existing = of_route.entry(host.clone()).or_insert(level);
+                    *existing = level.max(*existing);
                 }
             }
         }
-        let closed = here.iter().filter(|hostname| {
-            here.iter()
+        let closed = hostnames.iter().filter(|hostname| {
+            hostnames.iter()
                 .any(|other| other != *hostname && other.covers(hostname))
         });
         let closed =
             closed.map(|hostname| ((*hostname).clone(), (hostname.precedence(), (0, 0), (false, 0))));
-        let closed: BTreeMap<_, Level> = closed.collect();
+        let closed: BTreeMap<_, HostPrecedence> = closed.collect();
         let priorities = priorities(&levels, &closed);
         let priority = |(host, level)| (host, priorities.get(&level).copied().unwrap_or_default());
-        let ranked = |hosts: BTreeMap<Hostname, Level>| hosts.into_iter().map(priority).collect();
+        let ranked = |hosts: BTreeMap<Hostname, HostPrecedence>| hosts.into_iter().map(priority).collect();
         Self {
             hosts: levels
                 .into_iter()
                 .map(|(route, hosts)| (route, ranked(hosts)))
                 .collect(),
-            closed: ranked(closed),
-            taken: HashSet::new(),
+            isolated_hosts: ranked(closed),
+            claimed: HashSet::new(),
         }
     }
 
@@ -92,7 +92,7 @@ impl Claims {
         for (host, priority) in self.hosts.get(&route).into_iter().flatten() {
             let matches = rule.matches.iter().enumerate();
             let matches =
-                matches.filter(|(_, one)| self.taken.insert((*priority, host.clone(), (*one).clone())));
+                matches.filter(|(_, one)| self.claimed.insert((*priority, host.clone(), (*one).clone())));
             let matches: Vec<_> = matches.map(|(index, _)| index).collect();
             if !matches.is_empty() {
                 let is_any = *host == Hostname::Any;
@@ -105,12 +105,12 @@ impl Claims {
     }
 
     /// Returns the 404 routes for the unmatched requests of the closed hosts.
-    pub(super) fn closing_routes(&self, socket: &Socket) -> Vec<ProxyRoute<'static>> {
+    pub(super) fn not_found_routes(&self, socket: &GatewayPort) -> Vec<ProxyRoute<'static>> {
         let everything = Match::default();
         let mut hosts = BTreeMap::<u16, Vec<_>>::new();
-        for (host, priority) in &self.closed {
+        for (host, priority) in &self.isolated_hosts {
             if !self
-                .taken
+                .claimed
                 .contains(&(*priority, host.clone(), everything.clone()))
             {
                 hosts.entry(*priority).or_default().push(host.clone());
@@ -126,9 +126,9 @@ impl Claims {
             priority,
             port: None,
             limits: BTreeSet::new(),
-            class: 0,
+            plugin_set: 0,
             source: None,
-            action: std::borrow::Cow::Owned(Action::failing(404)),
+            action: std::borrow::Cow::Owned(Action::error(404)),
         };
         hosts.into_iter().map(route).collect()
     }
@@ -138,17 +138,17 @@ impl Claims {
 /// have different tiers, or if a listener narrows different route hostnames to the same host, where the longer hostname still takes
 /// precedence.
 fn priorities(
-    levels: &BTreeMap<usize, BTreeMap<Hostname, Level>>,
-    closed: &BTreeMap<Hostname, Level>,
-) -> BTreeMap<Level, u16> {
+    levels: &BTreeMap<usize, BTreeMap<Hostname, HostPrecedence>>,
+    closed: &BTreeMap<Hostname, HostPrecedence>,
+) -> BTreeMap<HostPrecedence, u16> {
     let all = || levels.values().flatten();
     let mut by_host = BTreeMap::new();
     let is_host_order_enough =
-        all().all(|(host, level)| by_host.insert(host, level).is_none_or(|known| known == level));
+        all().all(|(host, level)| by_host.insert(host, level).is_none_or(|existing| existing == level));
     if is_host_order_enough {
         return BTreeMap::new();
     }
-    let levels: BTreeSet<Level> = all()
+    let levels: BTreeSet<HostPrecedence> = all()
         .map(|(_, level)| *level)
         .chain(closed.values().copied())
         .collect();

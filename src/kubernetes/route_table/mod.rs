@@ -15,4 +15,4 @@ mod host_precedence;
 mod table;
 
 pub(crate) use builder::build;
-pub(crate) use table::{Attached, ProxyRoute, Table};
+pub(crate) use table::{PolicyTargetId, ProxyRoute, RouteTable};

@@ -5,31 +5,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_config::document::Item;
 use weir_config::{CounterNames, Origin, maxima};
 
-use super::capacity::Room;
-use crate::backend::{Upstream, service_of};
+use super::capacity::Capacity;
+use crate::backend::{Upstream, service_key};
 use crate::document::{put_unless_empty, section_of};
 use crate::gateway_api::{Gateway, Listener};
-use crate::kong::{Terms, add_terms};
+use crate::kong::{KongConfig, merge_plugin_settings};
 use crate::options::Options;
 use crate::resources::{Hostname, Kind, Name, origin};
 use crate::route_model::{Action, Match, Route};
-use crate::validation::{closed, placeholder_route};
+use crate::validation::{closed_route, placeholder_route};
 
 /// The listeners and routes of the proxy.
 #[derive(Debug, Default)]
-pub(crate) struct Table<'r> {
-    pub(super) sockets: Vec<Socket>,
+pub(crate) struct RouteTable<'r> {
+    pub(super) sockets: Vec<GatewayPort>,
     pub(crate) routes: Vec<ProxyRoute<'r>>,
     /// The rules that exceed the capacity, by route index and rule index.
-    pub(crate) left_out: BTreeSet<(usize, usize)>,
+    pub(crate) omitted_rules: BTreeSet<(usize, usize)>,
     /// The indexes of the Gateways with a port that exceeds the capacity.
-    pub(crate) unserved: BTreeSet<usize>,
-    pub(super) room: Room,
+    pub(crate) unserved_gateways: BTreeSet<usize>,
+    pub(super) capacity: Capacity,
 }
 
 /// A port of a Gateway that Weir serves.
 #[derive(Debug)]
-pub(super) struct Socket {
+pub(super) struct GatewayPort {
     pub(super) name: String,
     pub(super) gateway: usize,
     pub(super) port: u16,
@@ -57,15 +57,15 @@ pub(crate) struct ProxyRoute<'r> {
     /// The client-facing port, if a redirect includes it.
     pub(super) port: Option<u16>,
     /// The limits that are attached to its Gateway or listener.
-    pub(crate) limits: BTreeSet<Attached>,
+    pub(crate) limits: BTreeSet<PolicyTargetId>,
     /// The index of its set of Kong plugins.
-    pub(crate) class: usize,
+    pub(crate) plugin_set: usize,
     /// The route index and rule index; `None` for the 404 route of a host.
     pub(crate) source: Option<(usize, usize)>,
     pub(crate) action: std::borrow::Cow<'r, Action>,
 }
 
-impl Table<'_> {
+impl RouteTable<'_> {
     /// Closes the unprotected Ingress paths of each host where a path of a `restricted` Ingress was left out, because they would
     /// get its requests. Returns the reason for each, by the indexes of the route and its rule.
     pub(crate) fn close_exposed(
@@ -75,7 +75,7 @@ impl Table<'_> {
     ) -> BTreeMap<(usize, usize), String> {
         let is_protected =
             |route: &Route<'_>| (route.kind == Kind::Ingress).then(|| restricted.contains(route.name));
-        let missing = self.left_out.iter().map(|(route, _)| &routes[*route]);
+        let missing = self.omitted_rules.iter().map(|(route, _)| &routes[*route]);
         let hosts: BTreeMap<_, _> = missing
             .filter(|route| is_protected(route) == Some(true))
             .flat_map(|route| {
@@ -94,7 +94,7 @@ impl Table<'_> {
             // The paths of another namespace cannot lead to the protected backend.
             let namespace = &routes[source.0].name.namespace;
             if let Some(name) = one.hosts.iter().find_map(|host| hosts.get(&(host, namespace))) {
-                one.action = std::borrow::Cow::Owned(Action::failing(503));
+                one.action = std::borrow::Cow::Owned(Action::error(503));
                 let reason = format!(
                     "the route table has no room for a protected path of Ingress `{name}` on the same host; requests are rejected with 503"
                 );
@@ -130,7 +130,7 @@ impl Table<'_> {
             for upstream in route.action.upstreams() {
                 let name = upstream.name();
                 // The slash keeps it apart from the upstreams of the configuration file.
-                let group = format!("service/{}", service_of(&name));
+                let group = format!("service/{}", service_key(&name));
                 names.add_upstream(name, upstream.counter_key(), group);
             }
         }
@@ -141,7 +141,7 @@ impl Table<'_> {
     pub(crate) fn names_by_class(&self) -> BTreeMap<usize, Vec<&str>> {
         let mut names = BTreeMap::<_, Vec<_>>::new();
         for route in self.routes.iter().filter(|route| route.source.is_some()) {
-            names.entry(route.class).or_default().push(&*route.name);
+            names.entry(route.plugin_set).or_default().push(&*route.name);
         }
         names
     }
@@ -150,37 +150,37 @@ impl Table<'_> {
     pub(crate) fn to_document(
         &self,
         gateways: &[Gateway<'_>],
-        terms: &Terms,
+        kong: &KongConfig,
         is_closed: impl Fn(&ProxyRoute<'_>) -> bool,
         options: &Options,
     ) -> Item {
-        let here = Origin::Nowhere;
-        let mut document = Item::section(&here);
+        let origin = Origin::Nowhere;
+        let mut document = Item::section(&origin);
         let listen = self
             .sockets
             .iter()
             .map(|socket| socket.to_item(gateways, options));
-        document.put("listen", Item::list(&here, listen));
+        document.put("listen", Item::list(&origin, listen));
         let upstreams = self.routes.iter().flat_map(|route| route.action.all_upstreams());
         let upstreams: BTreeMap<String, &Upstream> = upstreams.map(|one| (one.name(), one)).collect();
         let upstreams = upstreams.values().map(|upstream| upstream.to_item());
-        document.put("upstreams", Item::list(&here, upstreams));
+        document.put("upstreams", Item::list(&origin, upstreams));
         let routes = self.routes.iter().map(|route| {
-            let item = route.to_item(terms);
-            if is_closed(route) { closed(&item) } else { item }
+            let item = route.to_item(kong);
+            if is_closed(route) { closed_route(&item) } else { item }
         });
         let mut routes: Vec<Item> = routes.collect();
         if routes.is_empty() {
             routes.push(placeholder_route());
         }
-        document.put("routes", Item::list(&here, routes));
+        document.put("routes", Item::list(&origin, routes));
         document
     }
 }
 
 impl ProxyRoute<'_> {
     /// Converts it to an element of `routes`.
-    pub(crate) fn to_item(&self, terms: &Terms) -> Item {
+    pub(crate) fn to_item(&self, kong: &KongConfig) -> Item {
         let mut item = section_of(&self.origin, &[("name", &self.name)]);
         item.put("listeners", Item::texts(&self.origin, &self.listeners));
         if self.hosts != [Hostname::Any] {
@@ -191,21 +191,21 @@ impl ProxyRoute<'_> {
             .iter()
             .map(|one| one.to_item(&self.origin, self.priority));
         item.put("matches", Item::list(&self.origin, matches));
-        let terms = terms.of(self.class).filter(|_| self.source.is_some());
-        let is_answered = terms.is_some_and(|terms| terms.get("respond").or(terms.get("redirect")).is_some());
+        let kong = kong.route_settings(self.plugin_set).filter(|_| self.source.is_some());
+        let is_answered = kong.is_some_and(|kong| kong.get("respond").or(kong.get("redirect")).is_some());
         if is_answered {
-            self.action.put_always(&mut item);
+            self.action.put_common(&mut item);
         } else {
             self.action.put_into(&mut item, self.port);
         }
-        if let Some(terms) = terms {
-            add_terms(&mut item, terms);
+        if let Some(kong) = kong {
+            merge_plugin_settings(&mut item, kong);
         }
         item
     }
 }
 
-impl Socket {
+impl GatewayPort {
     /// Returns its listeners.
     pub(super) fn listeners_in<'g>(&self, gateways: &'g [Gateway<'_>]) -> impl Iterator<Item = &'g Listener> {
         let all = &gateways[self.gateway].listeners;
@@ -253,4 +253,4 @@ impl Socket {
 }
 
 /// A policy index and a target index.
-pub(crate) type Attached = (usize, usize);
+pub(crate) type PolicyTargetId = (usize, usize);

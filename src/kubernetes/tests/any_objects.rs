@@ -9,27 +9,27 @@ use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
 use weir_config::{Config, RouteConfig};
-use weir_kubernetes::{Answer, ControllerOptions as Options, Kind, Name, Objects, answer};
+use weir_kubernetes::{Translation, ControllerOptions as Options, Kind, Name, Objects, translate};
 
 /// Panics if a node refuses the configuration that `objects` come to.
-fn assert_resolves(objects: &Objects, options: &Options, what: &str) -> Answer {
-    let answer = answer(objects, options);
-    assert!(answer.configuration.is_some(), "{what}: {:?}", answer.notes);
+fn assert_resolves(objects: &Objects, options: &Options, context: &str) -> Translation {
+    let answer = translate(objects, options);
+    assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
     answer
 }
 
-struct Dice(StdRng);
+struct Generator(StdRng);
 
-impl Dice {
+impl Generator {
     fn one_of<'t>(&mut self, texts: &[&'t str]) -> &'t str {
         texts.choose(&mut self.0).copied().unwrap_or_default()
     }
 
-    fn is(&mut self, chance: f64) -> bool {
-        self.0.random_bool(chance)
+    fn chance(&mut self, probability: f64) -> bool {
+        self.0.random_bool(probability)
     }
 
-    fn some(&mut self, most: usize, mut make: impl FnMut(&mut Self) -> Value) -> Value {
+    fn list_of(&mut self, most: usize, mut make: impl FnMut(&mut Self) -> Value) -> Value {
         let count = self.0.random_range(0..=most);
         (0..count).map(|_| make(self)).collect()
     }
@@ -67,7 +67,7 @@ impl Dice {
         self.one_of(&words).into()
     }
 
-    fn named(&mut self) -> Value {
+    fn named_value(&mut self) -> Value {
         let r#type = self.one_of(&["Exact", "Exact", "RegularExpression", "Newer"]);
         json!({"type": r#type, "name": self.word(), "value": self.word()})
     }
@@ -78,18 +78,18 @@ impl Dice {
             "port": 8080,
             "weight": self.0.random_range(0..3),
         });
-        if self.is(0.2) {
+        if self.chance(0.2) {
             backend["namespace"] = self.one_of(&["app", "infra"]).into();
         }
-        if self.is(0.2) {
-            backend["filters"] = self.some(2, Self::filter);
+        if self.chance(0.2) {
+            backend["filters"] = self.list_of(2, Self::filter);
         }
         backend
     }
 
     fn filter(&mut self) -> Value {
         let modifier = json!({
-            "set": self.some(2, Self::named), "add": self.some(2, Self::named), "remove": self.some(2, Self::word),
+            "set": self.list_of(2, Self::named_value), "add": self.list_of(2, Self::named_value), "remove": self.list_of(2, Self::word),
         });
         let path = json!({
             "type": self.one_of(&["ReplaceFullPath", "ReplacePrefixMatch", "ReplacePrefixMatch", "Newer"]),
@@ -105,37 +105,37 @@ impl Dice {
                 json!({"type": "RequestMirror", "requestMirror": {"backendRef": self.backend(), "percent": self.0.random_range(0..110)}})
             }
             5 => json!({"type": "CORS", "cors": {
-                "allowOrigins": self.some(2, |dice| dice.one_of(&["*", "https://a.test", "https://*.a.test", "a", "http://*"]).into()),
-                "allowMethods": self.some(2, |dice| dice.one_of(&["*", "GET", "TRACE", "get"]).into()),
-                "allowHeaders": self.some(2, Self::word), "allowCredentials": self.is(0.5)}}),
+                "allowOrigins": self.list_of(2, |generator| generator.one_of(&["*", "https://a.test", "https://*.a.test", "a", "http://*"]).into()),
+                "allowMethods": self.list_of(2, |generator| generator.one_of(&["*", "GET", "TRACE", "get"]).into()),
+                "allowHeaders": self.list_of(2, Self::word), "allowCredentials": self.chance(0.5)}}),
             _ => json!({"type": self.one_of(&["Newer", "CORS"]), "newer": 7}),
         }
     }
 
     fn rule(&mut self) -> Value {
-        let r#match = |dice: &mut Self| {
+        let r#match = |generator: &mut Self| {
             let mut one = json!({
-                "path": {"type": dice.one_of(&["Exact", "PathPrefix", "PathPrefix", "RegularExpression", "Newer"]), "value": dice.path()},
-                "headers": dice.some(1, Self::named), "queryParams": dice.some(1, Self::named),
+                "path": {"type": generator.one_of(&["Exact", "PathPrefix", "PathPrefix", "RegularExpression", "Newer"]), "value": generator.path()},
+                "headers": generator.list_of(1, Self::named_value), "queryParams": generator.list_of(1, Self::named_value),
             });
-            if dice.is(0.3) {
-                one["method"] = dice.one_of(&["GET", "POST", "TRACE", "get"]).into();
+            if generator.chance(0.3) {
+                one["method"] = generator.one_of(&["GET", "POST", "TRACE", "get"]).into();
             }
             one
         };
-        let mut rule = json!({"matches": self.some(3, r#match), "backendRefs": self.some(3, Self::backend)});
-        if self.is(0.4) {
-            rule["filters"] = self.some(3, Self::filter);
+        let mut rule = json!({"matches": self.list_of(3, r#match), "backendRefs": self.list_of(3, Self::backend)});
+        if self.chance(0.4) {
+            rule["filters"] = self.list_of(3, Self::filter);
         }
-        if self.is(0.2) {
+        if self.chance(0.2) {
             rule["timeouts"] =
                 json!({"request": self.one_of(&["1s", "0s", "99999h", "1ms1ms", "x", "0.5s"])});
         }
-        if self.is(0.2) {
+        if self.chance(0.2) {
             rule["name"] = self.one_of(&["a", "0", "1", "a.b"]).into();
         }
         // Somewhere, something is another than it should be.
-        if self.is(0.05) {
+        if self.chance(0.05) {
             let key = self.one_of(&["matches", "filters", "backendRefs", "timeouts", "name"]);
             rule[key] = json!(7);
         }
@@ -145,11 +145,11 @@ impl Dice {
     fn parent(&mut self) -> Value {
         let mut parent =
             json!({"name": self.one_of(&["same", "all", "hosts", "hosts", "missing"]), "namespace": "infra"});
-        if self.is(0.2) {
+        if self.chance(0.2) {
             parent["kind"] = "ListenerSet".into();
             parent["name"] = self.one_of(&["s0", "s1"]).into();
         }
-        if self.is(0.2) {
+        if self.chance(0.2) {
             parent["sectionName"] = self.one_of(&["http", "l0", "l1"]).into();
         }
         parent
@@ -252,26 +252,26 @@ impl Dice {
             json!({"plugin": "acl", "config": {"allow": [self.one_of(&["g", "h"])]}}),
         ];
         match valid.choose(&mut self.0).cloned() {
-            Some(plugin) if self.is(0.5) => plugin,
+            Some(plugin) if self.chance(0.5) => plugin,
             _ => json!({"plugin": self.one_of(&kinds), "config": config}),
         }
     }
 
     fn limits(&mut self) -> Value {
-        let target = |dice: &mut Self| {
+        let target = |generator: &mut Self| {
             let (group, kind, name) = [
                 ("gateway.networking.k8s.io", "Gateway", "hosts"),
                 ("gateway.networking.k8s.io", "HTTPRoute", "r0"),
                 ("gateway.networking.k8s.io", "HTTPRoute", "r1"),
                 ("networking.k8s.io", "Ingress", "i0"),
                 ("", "Service", "one"),
-            ][dice.0.random_range(0..5)];
+            ][generator.0.random_range(0..5)];
             json!({"group": group, "kind": kind, "name": name})
         };
-        let rule = |dice: &mut Self| {
+        let rule = |generator: &mut Self| {
             let mut rule =
-                json!({"windows": dice.one_of(&["5/minute", "5/minute", "5/minute", "0/minute", "5"])});
-            for _ in 0..dice.0.random_range(0..3) {
+                json!({"windows": generator.one_of(&["5/minute", "5/minute", "5/minute", "0/minute", "5"])});
+            for _ in 0..generator.0.random_range(0..3) {
                 let keys = [
                     "name",
                     "by",
@@ -287,11 +287,11 @@ impl Dice {
                     "deny",
                     "overrides",
                 ];
-                rule[dice.one_of(&keys)] = dice.value();
+                rule[generator.one_of(&keys)] = generator.value();
             }
             rule
         };
-        json!({"spec": {"targetRefs": self.some(3, target), "rules": self.some(3, rule)}})
+        json!({"spec": {"targetRefs": self.list_of(3, target), "rules": self.list_of(3, rule)}})
     }
 
     fn ingress(&mut self) -> Value {
@@ -339,25 +339,25 @@ impl Dice {
             annotations[key] = self.one_of(&values).into();
         }
         for key in ["strip-path", "methods", "rewrite", "host-aliases"] {
-            if self.is(0.1) {
+            if self.chance(0.1) {
                 annotations[format!("konghq.com/{key}")] = self.one_of(&values).into();
             }
         }
-        let path = |dice: &mut Self| {
-            let path = if dice.is(0.2) {
+        let path = |generator: &mut Self| {
+            let path = if generator.chance(0.2) {
                 "/~/a/(.*)".into()
             } else {
-                dice.path()
+                generator.path()
             };
-            let service = json!({"name": dice.one_of(&["one", "missing"]), "port": {"number": 8080}});
-            json!({"path": path, "pathType": dice.one_of(&["Exact", "Prefix", "ImplementationSpecific"]), "backend": {"service": service}})
+            let service = json!({"name": generator.one_of(&["one", "missing"]), "port": {"number": 8080}});
+            json!({"path": path, "pathType": generator.one_of(&["Exact", "Prefix", "ImplementationSpecific"]), "backend": {"service": service}})
         };
-        let rule = |dice: &mut Self| json!({"host": dice.host(), "http": {"paths": dice.some(3, path)}});
-        let tls = |dice: &mut Self| json!({"hosts": dice.some(2, Self::host), "secretName": dice.one_of(&["cert", "missing"])});
+        let rule = |generator: &mut Self| json!({"host": generator.host(), "http": {"paths": generator.list_of(3, path)}});
+        let tls = |generator: &mut Self| json!({"hosts": generator.list_of(2, Self::host), "secretName": generator.one_of(&["cert", "missing"])});
         let class = self.one_of(&["weir", "nginx", "kong"]);
         json!({
             "metadata": {"annotations": annotations},
-            "spec": {"ingressClassName": class, "rules": self.some(3, rule), "tls": self.some(2, tls)},
+            "spec": {"ingressClassName": class, "rules": self.list_of(3, rule), "tls": self.list_of(2, tls)},
         })
     }
 
@@ -409,12 +409,12 @@ impl Dice {
         for index in 0..self.0.random_range(1..8) {
             let created = self.one_of(&["2025-01-01T00:00:00Z", "2026-01-01T00:00:00Z"]);
             let spec = json!({
-                "parentRefs": self.some(3, Self::parent),
-                "hostnames": self.some(3, Self::host),
-                "rules": self.some(4, Self::rule),
+                "parentRefs": self.list_of(3, Self::parent),
+                "hostnames": self.list_of(3, Self::host),
+                "rules": self.list_of(4, Self::rule),
             });
             let namespace = self.one_of(&["infra", "app"]);
-            let kind = if self.is(0.9) {
+            let kind = if self.chance(0.9) {
                 Kind::HttpRoute
             } else {
                 Kind::GrpcRoute
@@ -429,7 +429,7 @@ impl Dice {
             put(Kind::Ingress, "infra", &format!("i{index}"), self.ingress());
             let mut consumer =
                 json!({"username": format!("c{}", index % 3), "metadata": {"annotations": self.plugins()}});
-            consumer["consumerGroups"] = self.some(1, |dice| dice.one_of(&["g", "h"]).into());
+            consumer["consumerGroups"] = self.list_of(1, |generator| generator.one_of(&["g", "h"]).into());
             put(Kind::KongConsumer, "infra", &format!("c{index}"), consumer);
         }
         let validation = json!({"hostname": "a.test", "wellKnownCACertificates": "System"});
@@ -445,7 +445,7 @@ impl Dice {
 }
 
 #[test]
-fn any_objects_come_to_a_configuration_that_a_node_takes_up() {
+fn any_objects_yield_a_valid_configuration() {
     let mut rules = 0;
     let key = KeyPair::generate().unwrap();
     let params = CertificateParams::new(vec!["a.test".to_owned()]).unwrap();
@@ -453,7 +453,7 @@ fn any_objects_come_to_a_configuration_that_a_node_takes_up() {
     let secret = json!({"data": {"tls.crt": cert, "tls.key": STANDARD.encode(key.serialize_pem())}});
     let secret = weir_kubernetes::Manifest::from(secret);
     for seed in 0..seeds(100) {
-        let mut objects = Dice(StdRng::seed_from_u64(seed)).objects();
+        let mut objects = Generator(StdRng::seed_from_u64(seed)).objects();
         objects.insert(Kind::Secret, Name::new("infra", "cert"), secret.clone());
         let options = Options {
             take_over: ["kong", "nginx"].map(str::to_owned).into(),
@@ -493,7 +493,7 @@ const TENANT: &str = "
 ";
 
 /// Everything in `config` that determines how the tenant's requests are handled.
-fn tenant_of(config: &Config) -> String {
+fn tenant_config(config: &Config) -> String {
     let (mut routes, others): (Vec<_>, Vec<_>) = config
         .routes
         .iter()
@@ -553,13 +553,13 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
         };
         let tenant: Vec<(String, String, Value)> =
             serde_saphyr::from_str(&TENANT.replace("tenant.example", host)).unwrap();
-        let mut noisy = Dice(StdRng::seed_from_u64(seed)).objects();
+        let mut noisy = Generator(StdRng::seed_from_u64(seed)).objects();
         // A global plugin is meant to affect everyone.
         noisy.remove(Kind::KongClusterPlugin, &Name::new("", "all"));
         let mut quiet = Objects::default();
         for kind in [Kind::GatewayClass, Kind::IngressClass, Kind::Gateway] {
             noisy
-                .of(kind)
+                .iter(kind)
                 .for_each(|(name, object)| quiet.insert(kind, name.clone(), object.clone()));
         }
         for (kind, name, mut object) in tenant {
@@ -574,7 +574,7 @@ fn no_objects_in_other_namespaces_change_a_tenants_routes() {
         }
         let [quiet, noisy] = [quiet, noisy].map(|objects| {
             let answer = assert_resolves(&objects, &options, &format!("seed {seed}"));
-            tenant_of(&answer.configuration.unwrap())
+            tenant_config(&answer.configuration.unwrap())
         });
         assert_eq!(quiet, noisy, "seed {seed}");
     }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::check::Manifests;
 use crate::options::Options;
-use crate::{ManifestReport, Verdict};
+use crate::{ManifestReport, CheckResult};
 
 fn ingress(name: &str, class: Option<&str>, annotations: &Value) -> Value {
     let prefixed =
@@ -34,7 +34,7 @@ fn options() -> Options {
 }
 
 /// The result of the object `name`, and its reasons.
-fn result(report: &ManifestReport, name: &str) -> (Verdict, String) {
+fn result(report: &ManifestReport, name: &str) -> (CheckResult, String) {
     let object = report.objects.iter().find(|one| one.name.ends_with(name));
     let object = object.unwrap_or_else(|| panic!("no {name} in {report:?}"));
     (object.result, object.reasons.join("; "))
@@ -44,45 +44,45 @@ fn result(report: &ManifestReport, name: &str) -> (Verdict, String) {
 fn each_ingress_gets_a_result_and_a_reason_without_its_services_and_secrets() {
     let nginx = Some("nginx");
     for (class, annotations, expected, reason) in [
-        (nginx, json!({}), Verdict::Working, ""),
-        (None, json!({"misspelled": "1"}), Verdict::Working, ""),
+        (nginx, json!({}), CheckResult::Working, ""),
+        (None, json!({"misspelled": "1"}), CheckResult::Working, ""),
         (
             Some("nginx-internal"),
             json!({"auth-type": "basic", "auth-secret": "users"}),
-            Verdict::Working,
+            CheckResult::Working,
             "",
         ),
         (
             nginx,
             json!({"custom-http-errors": "404"}),
-            Verdict::Different,
+            CheckResult::Different,
             "custom-http-errors",
         ),
         (
             nginx,
             json!({"limit-rate": "1"}),
-            Verdict::Different,
+            CheckResult::Different,
             "not enforced",
         ),
         (
             nginx,
             json!({"global-rate-limit": "1"}),
-            Verdict::Different,
+            CheckResult::Different,
             "global-rate-limit",
         ),
         (
             nginx,
             json!({"enable-modsecurity": "true"}),
-            Verdict::Closed,
+            CheckResult::Closed,
             "enable-modsecurity",
         ),
         (
             nginx,
             json!({"ssl-redirect": false}),
-            Verdict::Closed,
+            CheckResult::Closed,
             "put its value in quotes",
         ),
-        (Some("traefik"), json!({}), Verdict::Skipped, "traefik"),
+        (Some("traefik"), json!({}), CheckResult::Skipped, "traefik"),
     ] {
         let report = check(&ingress("web", class, &annotations).to_string());
         let (actual, reasons) = result(&report, "web");
@@ -129,7 +129,7 @@ kind: Gateway\napiVersion: networking.istio.io/v1\nmetadata: {{name: istio}}\n--
     ] {
         let (actual, reasons) = result(&report, name);
         assert!(
-            actual == Verdict::Closed && reasons.contains(reason),
+            actual == CheckResult::Closed && reasons.contains(reason),
             "{name}: {reasons}"
         );
         assert!(!reasons.contains("rqXexS6ZhobKA"));
@@ -138,7 +138,7 @@ kind: Gateway\napiVersion: networking.istio.io/v1\nmetadata: {{name: istio}}\n--
 }
 
 #[test]
-fn gateway_api_and_kong_objects_are_judged_too() {
+fn gateway_api_and_kong_objects_are_checked_too() {
     let route = |name: &str, parent: &str, plugins: &str, rule: &str| {
         format!(
             "- {{kind: HTTPRoute, metadata: {{name: {name}, annotations: {{{plugins}}}}}, spec: {{parentRefs: [{{name: {parent}}}], \
@@ -158,11 +158,11 @@ fn gateway_api_and_kong_objects_are_judged_too() {
     assert_eq!(
         ["edge", "plain", "guarded", "filtered", "foreign"].map(|name| result(&report, name).0),
         [
-            Verdict::Working,
-            Verdict::Working,
-            Verdict::Closed,
-            Verdict::Closed,
-            Verdict::Skipped
+            CheckResult::Working,
+            CheckResult::Working,
+            CheckResult::Closed,
+            CheckResult::Closed,
+            CheckResult::Skipped
         ],
         "{report:#?}"
     );
@@ -185,7 +185,7 @@ fn no_finding_is_lost_among_many_objects_or_to_a_duplicate() {
         report
             .objects
             .iter()
-            .filter(|one| one.result == Verdict::Different)
+            .filter(|one| one.result == CheckResult::Different)
             .count(),
         1100
     );
@@ -205,7 +205,7 @@ fn a_syntax_error_names_its_line_without_quoting_it() {
 }
 
 #[test]
-fn a_slip_in_a_manifest_is_never_skipped_or_called_working() {
+fn a_mistake_in_a_manifest_is_never_skipped_or_reported_as_working() {
     let valid = ingress("web", Some("nginx"), &json!({})).to_string();
     for (right, wrong, reason) in [
         ("\"Ingress\"", "\"ingress\"", "kind `ingress`"),
@@ -238,7 +238,7 @@ fn a_slip_in_a_manifest_is_never_skipped_or_called_working() {
         ));
         let (actual, reasons) = result(&report, "web");
         assert!(
-            actual == Verdict::Closed && reasons.contains(reason),
+            actual == CheckResult::Closed && reasons.contains(reason),
             "{wrong}: {reasons}"
         );
     }
@@ -269,7 +269,7 @@ fn a_broken_document_is_reported_with_its_line_and_the_others_are_checked() {
     let report = manifests.check(&options());
     assert_eq!(
         ["first", "twice", "last"].map(|name| result(&report, name).0),
-        [Verdict::Working; 3]
+        [CheckResult::Working; 3]
     );
     assert_eq!(
         report.warnings,
@@ -322,11 +322,11 @@ fn a_closed_object_names_the_cause_beside_its_other_findings() {
     ] {
         let (actual, reasons) = result(&report, name);
         assert!(
-            actual == Verdict::Closed && reasons.matches(cause).count() == 1,
+            actual == CheckResult::Closed && reasons.matches(cause).count() == 1,
             "{name}: {reasons}"
         );
     }
-    assert_eq!(result(&report, "pathless").0, Verdict::Different);
+    assert_eq!(result(&report, "pathless").0, CheckResult::Different);
 }
 
 #[test]
@@ -394,7 +394,7 @@ fn a_renamed_or_malformed_config_map_is_reported() {
     let report = check(&config_map("ingress-nginx-controller", false.into()).to_string());
     let (actual, reasons) = result(&report, "controller");
     assert!(
-        actual == Verdict::Closed && reasons.contains("`hsts` is not a string"),
+        actual == CheckResult::Closed && reasons.contains("`hsts` is not a string"),
         "{reasons}"
     );
 }
@@ -404,7 +404,7 @@ fn the_classes_of_the_helm_chart_are_checked_unless_the_configuration_names_a_co
     let class = json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "edge"},
         "spec": {"controller": "weir-gateway.github.io/weir/weir"}});
     let text = json!([class, ingress("app", Some("edge"), &json!({}))]).to_string();
-    assert_eq!(result(&check(&text), "app").0, Verdict::Working);
+    assert_eq!(result(&check(&text), "app").0, CheckResult::Working);
     let mut manifests = Manifests::default();
     manifests.add("a.yaml", &text).unwrap();
     let controller = "weir-gateway.github.io/weir/second".to_owned();
@@ -417,7 +417,7 @@ fn the_classes_of_the_helm_chart_are_checked_unless_the_configuration_names_a_co
             "app"
         )
         .0,
-        Verdict::Skipped
+        CheckResult::Skipped
     );
 }
 
@@ -451,9 +451,9 @@ fn a_limit_policy_that_the_crd_rejects_is_closed() {
         assert_eq!(
             verdict,
             if reason.is_empty() {
-                Verdict::Working
+                CheckResult::Working
             } else {
-                Verdict::Closed
+                CheckResult::Closed
             },
             "{rule}: {reasons}"
         );
@@ -481,7 +481,7 @@ fn an_undated_manifest_is_the_newest_object_unless_it_replaces_a_dated_one() {
         ] {
             let report = check(&objects.to_string());
             let results = [served, closed].map(|namespace| result(&report, &format!("{namespace}/web")).0);
-            assert_eq!(results, [Verdict::Working, Verdict::Closed], "{objects}");
+            assert_eq!(results, [CheckResult::Working, CheckResult::Closed], "{objects}");
         }
     }
 }
@@ -503,7 +503,7 @@ fn an_access_setting_without_a_value_is_checked_as_empty() {
     ] {
         assert_eq!(
             result(&check(&objects.to_string()), "web").0,
-            Verdict::Closed,
+            CheckResult::Closed,
             "{objects}"
         );
     }

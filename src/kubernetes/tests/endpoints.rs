@@ -15,7 +15,7 @@ fn found(cluster: &Cluster) -> BTreeMap<String, Vec<String>> {
 }
 
 #[test]
-fn headless_services_and_slices_made_by_hand_have_endpoints_as_others() {
+fn headless_services_and_manual_slices_have_endpoints() {
     // HTTPRouteServiceTypes
     let cluster = Cluster::new(
         "
@@ -31,9 +31,9 @@ fn headless_services_and_slices_made_by_hand_have_endpoints_as_others() {
    {matches: [{path: {type: Exact, value: /manual}}], backendRefs: [{name: manual, port: 8080}]},
    {matches: [{path: {type: Exact, value: /headless}}], backendRefs: [{name: headless, port: 8080}]}]}}",
     );
-    assert_eq!(cluster.told("HTTPRoute a"), "same: Accepted ResolvedRefs");
+    assert_eq!(cluster.conditions("HTTPRoute a"), "same: Accepted ResolvedRefs");
     assert_eq!(
-        cluster.ask("infra_same_80", "a.test/headless"),
+        cluster.send("infra_same_80", "a.test/headless"),
         "infra_headless_8080"
     );
     let targets = &cluster.document["upstreams"][1]["targets"];
@@ -63,7 +63,7 @@ fn headless_services_and_slices_made_by_hand_have_endpoints_as_others() {
 }
 
 #[test]
-fn pods_that_end_are_asked_only_where_no_other_is_ready() {
+fn terminating_pods_are_used_only_if_no_other_is_ready() {
     let slice = |ready: bool| {
         format!(
             "- {{kind: EndpointSlice, name: one-x, labels: {{kubernetes.io/service-name: one}}, addressType: IPv4, ports: [{{port: 3000}}], endpoints: [

@@ -48,7 +48,7 @@ fn the_valid_parts_of_a_policy_are_enforced() {
         let cluster = with_policy(rules);
         assert_eq!(windows(&cluster), expected, "{rules}");
         let told = "a: Accepted Enforced=PartiallyEnforced PartiallyInvalid(Invalid)";
-        assert_eq!(cluster.told("LimitPolicy p"), told, "{rules}");
+        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rules}");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rules}");
     }
     assert_eq!(with_policy("{windows: 5/minute}").unenforced(), [""; 0]);
@@ -56,7 +56,7 @@ fn the_valid_parts_of_a_policy_are_enforced() {
 
 /// The limits of all rules, as the node would enforce them.
 fn limits(cluster: &Cluster) -> String {
-    let config = crate::translate::pipeline::answer(&cluster.objects, &cluster.options)
+    let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
     let rules = config.limits.rules.iter();
@@ -101,7 +101,7 @@ fn an_invalid_burst_queue_or_ban_leaves_the_other_limits_enforced() {
         let cluster = with_policy(&format!("{{{rule}}}"));
         assert_eq!(limits(&cluster), expected, "{rule}");
         let told = "a: Accepted Enforced=PartiallyEnforced PartiallyInvalid(Invalid)";
-        assert_eq!(cluster.told("LimitPolicy p"), told, "{rule}");
+        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rule}");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
     }
 }
@@ -150,16 +150,16 @@ fn a_deny_list_is_enforced_or_its_routes_are_closed() {
     ] {
         let cluster = with_policy(&format!("{{{rule}}}"));
         if deny.is_null() {
-            assert_eq!(cluster.ask("infra_same_80", "a.test/"), "503", "{rule}");
+            assert_eq!(cluster.send("infra_same_80", "a.test/"), "503", "{rule}");
         } else {
             assert_eq!(
-                cluster.ask("infra_same_80", "a.test/"),
+                cluster.send("infra_same_80", "a.test/"),
                 "infra_one_8080",
                 "{rule}"
             );
             assert_eq!(cluster.document["rules"][0]["deny"], deny, "{rule}");
         }
-        assert_eq!(cluster.ask("infra_all_80", "a.test/"), "infra_two_8080");
+        assert_eq!(cluster.send("infra_all_80", "a.test/"), "infra_two_8080");
         assert_eq!(cluster.unenforced(), ["LimitPolicy infra/p"], "{rule}");
     }
 }
@@ -205,7 +205,7 @@ fn the_valid_parts_of_a_rate_limiting_plugin_are_enforced() {
         cluster.settle();
         assert_eq!(windows(&cluster), ["5/minute"], "{plugin}");
         assert_eq!(
-            cluster.told("KongPlugin p"),
+            cluster.conditions("KongPlugin p"),
             "Programmed PartiallyInvalid(Invalid)",
             "{plugin}"
         );
@@ -241,7 +241,7 @@ fn access_plugins_that_cannot_be_enforced_close_their_route_and_are_reported() {
         ("allow, deny", "HTTPRoute infra/a"),
     ] {
         let cluster = Cluster::new(&(ROUTE.replace("PLUGINS", named) + plugins));
-        assert_eq!(cluster.ask("infra_same_80", "a.test/"), "503", "{named}");
+        assert_eq!(cluster.send("infra_same_80", "a.test/"), "503", "{named}");
         assert_eq!(cluster.unenforced(), [reported]);
     }
     assert_eq!(
@@ -263,7 +263,7 @@ fn an_ingress_allowlist_is_enforced_under_both_names_or_closes_the_ingress() {
         let route = cluster("10.0.0.0/8").route("ingress_infra_a_default");
         assert_eq!(route["ip_restriction"]["allow"], json!(["10.0.0.0/8"]));
         let invalid = cluster("nonsense");
-        assert_eq!(invalid.ask("weir_ingress__80", "a.test/"), "503");
+        assert_eq!(invalid.send("weir_ingress__80", "a.test/"), "503");
         assert_eq!(invalid.unenforced(), ["Ingress infra/a"]);
     }
 }

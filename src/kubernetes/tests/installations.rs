@@ -6,9 +6,9 @@ use super::{Cluster, elements};
 use crate::backend::endpoints_with;
 use crate::gateway_api::services::service_name;
 use crate::resources::{Kind, Name};
-use crate::translate::pipeline::answer;
+use crate::translate::pipeline::translate;
 
-const INGRESSES: &str = "weir_ingress__80";
+const INGRESS_LISTENER: &str = "weir_ingress__80";
 
 /// A cluster with `objects`, in which `to(NAME)` is an Ingress backend.
 fn cluster(objects: &str) -> Cluster {
@@ -33,7 +33,7 @@ fn a_gateway_without_a_load_balancer_has_its_cluster_ip() {
         let mut service = cluster.objects.get(Kind::Service, &name).unwrap().to_value();
         (service["spec"]["type"], service["spec"]["clusterIPs"]) = (json!(r#type), json!(["10.96.0.9"]));
         cluster.objects.insert(Kind::Service, name, service.into());
-        let statuses = answer(&cluster.objects, &cluster.options).statuses;
+        let statuses = translate(&cluster.objects, &cluster.options).statuses;
         let status = statuses
             .iter()
             .find(|status| status.name == gateway)
@@ -56,7 +56,7 @@ fn an_external_name_needs_the_opt_in() {
 - {kind: Service, name: one, annotations: {konghq.com/protocol: https}, spec: {type: ExternalName, externalName: api.example.}}
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, defaultBackend: to(one)}}",
     );
-    assert_eq!(cluster.ask(INGRESSES, "a.test/"), "503");
+    assert_eq!(cluster.send(INGRESS_LISTENER, "a.test/"), "503");
     cluster.options.allows_external_names = true;
     cluster.settle();
     let upstream = &cluster.document["upstreams"][0];
@@ -70,7 +70,7 @@ fn an_ingress_wildcard_covers_one_label() {
         "
 - {kind: Ingress, name: a, spec: {ingressClassName: weir, rules: [{host: '*.a.test', http: {paths: [{path: /, pathType: Prefix, backend: to(one)}]}}]}}",
     );
-    let answers = ["x.a.test/", "y.x.a.test/", "a.test/"].map(|request| cluster.ask(INGRESSES, request));
+    let answers = ["x.a.test/", "y.x.a.test/", "a.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
     assert_eq!(answers, ["infra_one_8080", "404", "404"]);
 }
 
@@ -82,7 +82,7 @@ fn a_default_backend_serves_the_hosts_of_its_own_ingress() {
 - {kind: Ingress, name: b, spec: {ingressClassName: weir, defaultBackend: to(two), rules: [{host: b.test}]}}
 - {kind: Ingress, name: c, spec: {ingressClassName: weir, rules: [{host: c.test, http: {paths: [{path: /, pathType: Prefix, backend: to(three)}]}}]}}",
     );
-    let answers = ["a.test/", "b.test/", "c.test/", "d.test/"].map(|request| cluster.ask(INGRESSES, request));
+    let answers = ["a.test/", "b.test/", "c.test/", "d.test/"].map(|request| cluster.send(INGRESS_LISTENER, request));
     assert_eq!(
         answers,
         ["infra_one_8080", "infra_two_8080", "infra_three_8080", "404"]
@@ -104,7 +104,7 @@ fn only_the_tcp_port_of_a_number_is_the_backend() {
 - {{kind: Ingress, name: a, spec: {{ingressClassName: weir, defaultBackend: to(one)}}}}",
             json!(ports)
         ));
-        assert_eq!(cluster.ask(INGRESSES, "a.test/"), "infra_one_8080");
+        assert_eq!(cluster.send(INGRESS_LISTENER, "a.test/"), "infra_one_8080");
         assert_eq!(
             endpoints_with(&cluster.objects, &Default::default())["service:infra/one:8080"][0].port(),
             1
@@ -129,14 +129,14 @@ fn both_http01_solvers_of_cert_manager_are_reached_before_the_certificate_exists
 - {kind: HTTPRoute, name: solver, spec: {parentRefs: [{name: web}], hostnames: [a.test],
     rules: [{matches: [{path: {type: Exact, value: /.well-known/acme-challenge/token}}], backendRefs: [{name: two, port: 8080}]}]}}",
     );
-    for listener in [INGRESSES, "infra_web_80"] {
+    for listener in [INGRESS_LISTENER, "infra_web_80"] {
         assert_eq!(
-            cluster.ask(listener, "a.test/.well-known/acme-challenge/token"),
+            cluster.send(listener, "a.test/.well-known/acme-challenge/token"),
             "infra_two_8080"
         );
     }
     assert_eq!(
-        cluster.ask(INGRESSES, "a.test/.well-known/acme-challenge/in-place"),
+        cluster.send(INGRESS_LISTENER, "a.test/.well-known/acme-challenge/in-place"),
         "infra_three_8080"
     );
 }
@@ -163,7 +163,7 @@ fn of_two_releases_only_the_one_that_serves_a_route_reports_on_its_policies() {
     );
     "example.com/second".clone_into(&mut cluster.options.controller);
     "second".clone_into(&mut cluster.options.instance);
-    let second = answer(&cluster.objects, &cluster.options);
+    let second = translate(&cluster.objects, &cluster.options);
     assert!(
         second.statuses.is_empty() && second.services.is_empty(),
         "{second:?}"

@@ -13,7 +13,7 @@ fn a_request_transformer_is_valid_on_any_route() {
             "- {{kind: HTTPRoute, name: a, annotations: {{konghq.com/plugins: p, konghq.com/strip-path: 'true'}},
     spec: {{parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /old}}}}], {rule}}}]}}}}{plugins}"
         ));
-        assert!(!cluster.told("HTTPRoute a").contains("Unsupported"), "{rule}");
+        assert!(!cluster.conditions("HTTPRoute a").contains("Unsupported"), "{rule}");
         cluster.route("http_infra_a_0")
     };
     assert_eq!(
@@ -46,8 +46,8 @@ fn the_older_consumer_keeps_its_name_and_its_key() {
                 .collect::<Vec<_>>(),
             ["old"]
         );
-        assert_eq!(cluster.told("KongConsumer web/c"), "Programmed");
-        assert_eq!(cluster.told("KongConsumer app/c"), "Programmed=Invalid");
+        assert_eq!(cluster.conditions("KongConsumer web/c"), "Programmed");
+        assert_eq!(cluster.conditions("KongConsumer app/c"), "Programmed=Invalid");
     }
 }
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Cluster;
 use crate::resources::{Kind, Name};
-use crate::translate::pipeline::{Answer, answer};
+use crate::translate::pipeline::{Translation, translate};
 
 /// A cluster with an Ingress and a Gateway that have the old controller's address, and no Services of Weir for them yet.
 fn taken_over() -> Cluster {
@@ -20,7 +20,7 @@ fn taken_over() -> Cluster {
     cluster
 }
 
-fn service<'a>(answer: &'a Answer, gateway: &str) -> Option<&'a Value> {
+fn service<'a>(answer: &'a Translation, gateway: &str) -> Option<&'a Value> {
     let is_of =
         |service: &&Value| service["metadata"]["annotations"]["weir-gateway.github.io/gateway"] == gateway;
     answer.services.iter().find(is_of)
@@ -29,7 +29,7 @@ fn service<'a>(answer: &'a Answer, gateway: &str) -> Option<&'a Value> {
 #[test]
 fn an_address_stays_until_there_is_a_new_one() {
     let mut cluster = taken_over();
-    let statuses = answer(&cluster.objects, &cluster.options).statuses;
+    let statuses = translate(&cluster.objects, &cluster.options).statuses;
     assert!(statuses.iter().all(|status| status.kind != Kind::Ingress));
     let gateway = statuses
         .iter()
@@ -53,7 +53,7 @@ fn an_address_stays_until_there_is_a_new_one() {
 fn a_trial_gets_its_own_addresses_and_events_and_changes_no_status() {
     let mut cluster = taken_over();
     cluster.options.is_trial = true;
-    let answer = answer(&cluster.objects, &cluster.options);
+    let answer = translate(&cluster.objects, &cluster.options);
     assert!(answer.statuses.is_empty() && service(&answer, "weir/ingress_").is_some());
     assert!(answer.events.iter().any(|event| event.kind == Kind::Ingress));
     let gateway = service(&answer, "infra/a").unwrap();
@@ -67,5 +67,5 @@ fn the_load_balancer_outlives_the_last_ingress() {
     let mut cluster = taken_over();
     cluster.settle();
     cluster.objects.remove(Kind::Ingress, &Name::new("infra", "a"));
-    assert!(service(&answer(&cluster.objects, &cluster.options), "weir/ingress_").is_some());
+    assert!(service(&translate(&cluster.objects, &cluster.options), "weir/ingress_").is_some());
 }

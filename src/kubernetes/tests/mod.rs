@@ -24,10 +24,10 @@ use weir_config::Pattern;
 
 use crate::options::Options;
 use crate::resources::{Kind, Name, Objects};
-use crate::translate::pipeline::worked_out;
+use crate::translate::pipeline::translate_with_document;
 
 /// What all tests share, in the shape of what the conformance suite of Gateway API begins with.
-const BASE: &str = r#"
+const BASE_OBJECTS: &str = r#"
 - {kind: GatewayClass, namespace: "", name: weir, spec: {controllerName: weir-gateway.github.io/gateway}}
 - {kind: Namespace, namespace: "", name: app, labels: {team: backend}}
 - {kind: Namespace, namespace: "", name: web, labels: {team: backend}}
@@ -54,7 +54,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// One with [`BASE`] and `objects`, a list in YAML, after all that was asked for is done.
+    /// One with [`BASE_OBJECTS`] and `objects`, a list in YAML, after all that was asked for is done.
     fn new(objects: &str) -> Self {
         let mut cluster = Self {
             objects: Objects::default(),
@@ -64,7 +64,7 @@ impl Cluster {
             },
             document: Value::Null,
         };
-        cluster.put(&format!("{BASE}{objects}"));
+        cluster.put(&format!("{BASE_OBJECTS}{objects}"));
         for namespace in ["infra", "web"] {
             let (cert, key) = certificate(&["example.org"]);
             let (cert, key) = (STANDARD.encode(cert), STANDARD.encode(key));
@@ -104,11 +104,11 @@ impl Cluster {
     }
 
     /// The objects that a node loads. Every test thereby checks that [`crate::references`] returns all that the translation reads.
-    fn loaded(&self) -> Objects {
+    fn loaded_objects(&self) -> Objects {
         let referenced = crate::references(&self.objects, &self.options);
         let mut loaded = self.objects.clone();
         for kind in Kind::ALL.into_iter().filter(|kind| kind.is_loaded_by_reference()) {
-            for (name, _) in self.objects.of(kind) {
+            for (name, _) in self.objects.iter(kind) {
                 if !referenced.contains(&(kind, name.clone())) {
                     loaded.remove(kind, name);
                 }
@@ -120,7 +120,7 @@ impl Cluster {
     /// Carries out what is answered. That must come to an end: what was written is what was asked for.
     fn settle(&mut self) {
         for round in 0.. {
-            let (document, answer) = worked_out(&self.loaded(), &self.options);
+            let (document, answer) = translate_with_document(&self.loaded_objects(), &self.options);
             let mut changes = answer.statuses.len();
             for status in &answer.statuses {
                 let mut object = self.objects.get(status.kind, &status.name).unwrap().to_value();
@@ -165,7 +165,7 @@ impl Cluster {
 
     /// The Events of all objects.
     fn events(&self) -> Vec<String> {
-        let events = crate::translate::pipeline::answer(&self.objects, &self.options).events;
+        let events = crate::translate::pipeline::translate(&self.objects, &self.options).events;
         events
             .iter()
             .map(|one| format!("{} {}: {}", one.kind.resource().kind, one.name, one.message))
@@ -174,7 +174,7 @@ impl Cluster {
 
     /// The objects that are reported as not enforced as written.
     fn unenforced(&self) -> Vec<String> {
-        let unenforced = crate::translate::pipeline::answer(&self.objects, &self.options).unenforced;
+        let unenforced = crate::translate::pipeline::translate(&self.objects, &self.options).unenforced;
         unenforced
             .iter()
             .map(|one| format!("{} {}", one.kind.resource().kind, one.name))
@@ -192,30 +192,30 @@ impl Cluster {
     /// The conditions of an object such as `HTTPRoute app/one`, in short: what is true by its type, with another reason in
     /// brackets, and what is not as `TYPE=REASON`. Those of a route's parents, and of a Gateway's listeners with their routes,
     /// follow their names.
-    fn told(&self, object: &str) -> String {
+    fn conditions(&self, object: &str) -> String {
         let status = &self.object(object)["status"];
         let mut parts = Vec::new();
         if status["conditions"].is_array() {
-            parts.push(short(&status["conditions"]));
+            parts.push(summarize(&status["conditions"]));
         }
         for (list, reference) in [("parents", "parentRef"), ("ancestors", "ancestorRef")] {
             for entry in elements(&status[list]) {
                 let name = text(&entry[reference]["name"]);
-                parts.push(format!("{name}: {}", short(&entry["conditions"])));
+                parts.push(format!("{name}: {}", summarize(&entry["conditions"])));
             }
         }
         for listener in elements(&status["listeners"]) {
             let kinds = elements(&listener["supportedKinds"]);
             let kinds: Vec<_> = kinds.iter().map(|kind| text(&kind["kind"])).collect();
             let (name, routes) = (text(&listener["name"]), &listener["attachedRoutes"]);
-            let conditions = short(&listener["conditions"]);
+            let conditions = summarize(&listener["conditions"]);
             parts.push(format!("{name}: {conditions} [{}] {routes}", kinds.join(" ")));
         }
         parts.join("; ")
     }
 
     /// Who answers a request to the `listener` called `NAMESPACE_GATEWAY_PORT`, such as `GET a.test/x?y=1 version:two`.
-    fn ask(&self, listener: &str, request: &str) -> String {
+    fn send(&self, listener: &str, request: &str) -> String {
         self.route_for(listener, request)
             .as_ref()
             .map_or("404".to_owned(), outcome)
@@ -223,7 +223,7 @@ impl Cluster {
 
     /// The route that takes such a request. Scheme conditions count only if it has the word `scheme:SCHEME`.
     fn route_for(&self, listener: &str, request: &str) -> Option<Value> {
-        let request = Request::read(request);
+        let request = Request::parse(request);
         let routes = elements(&self.document["routes"]);
         let mut ranked = Vec::new();
         for (index, route) in routes.iter().enumerate() {
@@ -254,7 +254,7 @@ impl Cluster {
 }
 
 /// The precedence of a match: by path, method, headers, query and scheme.
-type Rank = ((u8, usize), bool, usize, usize, bool);
+type MatchRank = ((u8, usize), bool, usize, usize, bool);
 
 /// What a request asks for.
 struct Request {
@@ -266,7 +266,7 @@ struct Request {
 }
 
 impl Request {
-    fn read(text: &str) -> Self {
+    fn parse(text: &str) -> Self {
         let mut words = text.split(' ');
         let first = words.next().unwrap();
         let (method, url) = if first.contains('/') {
@@ -303,7 +303,7 @@ impl Request {
         }
     }
 
-    fn rank(&self, one: &Value) -> Option<Rank> {
+    fn rank(&self, one: &Value) -> Option<MatchRank> {
         let scheme = self
             .headers
             .iter()
@@ -372,7 +372,7 @@ fn outcome(route: &Value) -> String {
     }
 }
 
-fn short(conditions: &Value) -> String {
+fn summarize(conditions: &Value) -> String {
     let condition = |condition: &Value| {
         let (name, reason) = (text(&condition["type"]), text(&condition["reason"]));
         match (condition["status"] == "True", name == reason) {
@@ -412,33 +412,33 @@ fn certificate(names: &[&str]) -> (String, String) {
 }
 
 /// A test of the conformance suite: objects in its shape, what they are told, and who answers requests.
-struct Case {
+struct ConformanceCase {
     /// What the suite calls it.
     name: &'static str,
     objects: &'static str,
-    told: &'static [(&'static str, &'static str)],
+    conditions: &'static [(&'static str, &'static str)],
     /// A listener with a request, and the answer.
-    asked: &'static [(&'static str, &'static str)],
+    requests: &'static [(&'static str, &'static str)],
 }
 
-fn check(cases: &[Case]) {
+fn check(cases: &[ConformanceCase]) {
     for case in cases {
         let cluster = Cluster::new(case.objects);
-        for (object, told) in case.told {
-            assert_eq!(cluster.told(object), *told, "{}: {object}", case.name);
+        for (object, expected) in case.conditions {
+            assert_eq!(cluster.conditions(object), *expected, "{}: {object}", case.name);
         }
-        for (asked, answer) in case.asked {
-            let (listener, request) = asked.split_once(' ').unwrap();
-            assert_eq!(cluster.ask(listener, request), *answer, "{}: {asked}", case.name);
+        for (line, answer) in case.requests {
+            let (listener, request) = line.split_once(' ').unwrap();
+            assert_eq!(cluster.send(listener, request), *answer, "{}: {line}", case.name);
         }
         assert_resolves(&cluster, case.name);
     }
 }
 
 /// Panics if a node refuses the configuration of `cluster`.
-fn assert_resolves(cluster: &Cluster, what: &str) {
-    let answer = crate::translate::pipeline::answer(&cluster.objects, &cluster.options);
-    assert!(answer.configuration.is_some(), "{what}: {:?}", answer.notes);
+fn assert_resolves(cluster: &Cluster, context: &str) {
+    let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
+    assert!(answer.configuration.is_some(), "{context}: {:?}", answer.notes);
 }
 
 /// Panics unless docs/from-ingress-nginx.md has the `table` of the file `source`. Writes it if `WEIR_WRITE_REFERENCE` is set.

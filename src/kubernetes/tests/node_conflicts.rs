@@ -42,11 +42,11 @@ fn missing_system_roots_close_only_the_routes_that_need_them() {
 - {{kind: BackendTLSPolicy, name: p, spec: {{targetRefs: [{{kind: Service, name: one}}],
     validation: {{hostname: one.test, wellKnownCACertificates: System}}}}}}"
     ));
-    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/"), "infra_one_8080");
     cluster.options.has_system_roots = false;
     cluster.settle();
-    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "503");
-    assert_eq!(cluster.ask("infra_same_80", "a.test/two"), "infra_two_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/"), "503");
+    assert_eq!(cluster.send("infra_same_80", "a.test/two"), "infra_two_8080");
     assert_eq!(cluster.unenforced(), ["Service infra/one"]);
     assert_resolves(&cluster, "no system roots");
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::Cluster;
-use super::ingress::nginx::single;
+use super::ingress::nginx::single_ingress;
 
 const NEVER: u64 = u64::MAX;
 
 /// The seconds that the backend of the only forwarding route can stay silent: before the response headers, and within the body.
-fn silences(cluster: &Cluster) -> [u64; 2] {
-    let config = crate::translate::pipeline::answer(&cluster.objects, &cluster.options)
+fn timeout_seconds(cluster: &Cluster) -> [u64; 2] {
+    let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
     let mut routes = config.routes.iter();
@@ -61,13 +61,13 @@ fn the_timeouts_of_an_http_route_override_the_defaults() {
         ("request: 0s, backendRequest: 2m", [120, 120]),
     ] {
         let cluster = with_route("HTTPRoute", &format!("timeouts: {{{timeouts}}},"), "");
-        assert_eq!(silences(&cluster), expected, "{timeouts}");
+        assert_eq!(timeout_seconds(&cluster), expected, "{timeouts}");
     }
 }
 
 #[test]
 fn a_grpc_route_has_no_default_timeout() {
-    assert_eq!(silences(&with_route("GRPCRoute", "", "")), [NEVER; 2]);
+    assert_eq!(timeout_seconds(&with_route("GRPCRoute", "", "")), [NEVER; 2]);
 }
 
 #[test]
@@ -87,7 +87,7 @@ fn the_timeouts_of_a_kong_service_apply_to_every_route() {
             ),
         ] {
             assert_eq!(
-                silences(&with_route(kind, rule, annotations)),
+                timeout_seconds(&with_route(kind, rule, annotations)),
                 [expected; 2],
                 "{kind} {rule} {annotations}"
             );
@@ -103,6 +103,6 @@ fn the_timeouts_of_ingress_nginx_override_the_defaults() {
         ("proxy-send-timeout: '5'", 60),
         ("proxy-send-timeout: '600', proxy-read-timeout: '5'", 5),
     ] {
-        assert_eq!(silences(&single(annotations).0), [expected; 2], "{annotations}");
+        assert_eq!(timeout_seconds(&single_ingress(annotations).0), [expected; 2], "{annotations}");
     }
 }

@@ -6,6 +6,6 @@
 mod outcomes;
 pub(crate) mod pipeline;
 
-pub(crate) use outcomes::Outcomes;
-pub(crate) use pipeline::answer_with_outcomes;
-pub use pipeline::{Answer, answer};
+pub(crate) use outcomes::RouteOutcomes;
+pub(crate) use pipeline::translate_with_outcomes;
+pub use pipeline::{Translation, translate};

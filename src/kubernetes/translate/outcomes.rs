@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use weir_config::{Config, RouteAction};
 
 use crate::gateway_api::Attachment;
-use crate::limit_policy::Reached;
+use crate::limit_policy::PolicyEffects;
 use crate::resources::{Kind, ObjectKey};
 use crate::route_model::Route;
-use crate::route_table::Table;
+use crate::route_table::RouteTable;
 
 const CLOSED_BY_POLICY: &str =
     "a LimitPolicy of this route has a `deny` list that cannot be enforced; see that policy";
@@ -17,33 +17,33 @@ const CLOSED_BY_PLUGIN: &str =
 
 /// The proxy routes of each object.
 #[derive(Default)]
-pub(crate) struct Outcomes(BTreeMap<ObjectKey, Outcome>);
+pub(crate) struct RouteOutcomes(BTreeMap<ObjectKey, RouteOutcome>);
 
 #[derive(Default)]
-pub(crate) struct Outcome {
+pub(crate) struct RouteOutcome {
     pub(crate) has_routes: bool,
     /// Some of them answer with a server error.
-    pub(crate) fails: bool,
+    pub(crate) has_errors: bool,
     /// The causes of that which no Event of the object names.
     pub(crate) causes: BTreeSet<String>,
     /// It has a valid rule that a listener accepts.
     pub(crate) is_accepted: bool,
 }
 
-impl Outcomes {
+impl RouteOutcomes {
     /// `rejected` has the errors of the rules that `config` replaces, by the indexes of the route and its rule.
     pub(crate) fn new(
         (routes, attachments): (&[Route<'_>], &[Vec<Attachment>]),
-        table: &Table<'_>,
-        (reached, rejected): (&Reached, &BTreeMap<(usize, usize), String>),
+        table: &RouteTable<'_>,
+        (effects, rejected): (&PolicyEffects, &BTreeMap<(usize, usize), String>),
         config: &Config,
     ) -> Self {
-        let mut outcomes = BTreeMap::<_, Outcome>::new();
+        let mut outcomes = BTreeMap::<_, RouteOutcome>::new();
         for (index, (route, parents)) in routes.iter().zip(attachments).enumerate() {
-            let is_attached = parents.iter().any(|parent| parent.listeners.is_ok());
-            let has_room = table.left_out.range((index, 0)..(index + 1, 0)).next().is_none();
+            let is_attached = parents.iter().any(|parent| parent.select_listeners.is_ok());
+            let fits = table.omitted_rules.range((index, 0)..(index + 1, 0)).next().is_none();
             let outcome = outcomes.entry(route.key()).or_default();
-            outcome.is_accepted |= is_attached && has_room && route.refused().is_none();
+            outcome.is_accepted |= is_attached && fits && route.rejection().is_none();
         }
         let fails = |action: &RouteAction| matches!(action, RouteAction::Respond(response) if response.status.is_server_error());
         let served: BTreeMap<_, _> = config
@@ -62,12 +62,12 @@ impl Outcomes {
             if !fails {
                 continue;
             }
-            outcome.fails = true;
-            let cause = if let Some(problem) = &rule.broken {
+            outcome.has_errors = true;
+            let cause = if let Some(problem) = &rule.problem {
                 Some(problem.message.clone())
             } else if rejection.is_some() {
                 rejection.cloned()
-            } else if reached.closes(one) {
+            } else if effects.closes(one) {
                 Some(CLOSED_BY_POLICY.to_owned())
             } else if !rule.action.is_server_error() {
                 Some(CLOSED_BY_PLUGIN.to_owned())
@@ -83,7 +83,7 @@ impl Outcomes {
         Self(outcomes)
     }
 
-    pub(crate) fn take(&mut self, key: &ObjectKey) -> Outcome {
+    pub(crate) fn take(&mut self, key: &ObjectKey) -> RouteOutcome {
         self.0.remove(key).unwrap_or_default()
     }
 }

@@ -6,26 +6,26 @@ use serde_json::Value;
 use weir_config::document::Item;
 use weir_config::{Config, Origin};
 
-use super::outcomes::Outcomes;
-use crate::backend::{Backends, Policies};
+use super::outcomes::RouteOutcomes;
+use crate::backend::{Resolver, TlsPolicies};
 use crate::document::put_all;
 use crate::gateway_api::{
-    Gateway, INGRESSES, Listener, attachment, class_status, gateway_statuses, gateways, route_status, routes,
+    Gateway, INGRESS_GATEWAY, Listener, attachment, class_status, gateway_statuses, gateways, route_status, routes,
     services, tenancy,
 };
 use crate::ingress::{self, Ingresses};
 use crate::kong;
-use crate::limit_policy::Limits;
+use crate::limit_policy::LimitPolicies;
 use crate::options::Options;
-use crate::report::{Diagnostics, Event, Gaps, News, Status, Unenforced};
-use crate::resources::{Grants, Keychain, Kind, Name, Objects, key_of, unsupported};
+use crate::report::{Diagnostics, Event, UnenforcedSet, StatusCollector, Status, Unenforced};
+use crate::resources::{Grants, Keychain, Kind, Name, Objects, origin_key, unsupported};
 use crate::route_model::Route;
 use crate::route_table::{self, ProxyRoute};
 use crate::validation::{Rejection, dry_run, repair, rule_names};
 
 /// The result of the translation.
 #[derive(Clone, Debug, Default)]
-pub struct Answer {
+pub struct Translation {
     /// Validated listeners, routes, upstreams and rules, to be combined with the node's own configuration. `None` only if an error
     /// could not be attributed to any element; `notes` then has the reason.
     pub configuration: Option<Config>,
@@ -45,31 +45,31 @@ pub struct Answer {
 
 /// Translates `objects`. The result depends only on the arguments.
 #[must_use]
-pub fn answer(objects: &Objects, options: &Options) -> Answer {
-    translate(objects, options, None, None)
+pub fn translate(objects: &Objects, options: &Options) -> Translation {
+    run_pipeline(objects, options, None, None)
 }
 
 /// The same, with the outcome for the routes of each object.
-pub(crate) fn answer_with_outcomes(objects: &Objects, options: &Options) -> (Answer, Outcomes) {
-    let mut outcomes = Outcomes::default();
-    (translate(objects, options, None, Some(&mut outcomes)), outcomes)
+pub(crate) fn translate_with_outcomes(objects: &Objects, options: &Options) -> (Translation, RouteOutcomes) {
+    let mut outcomes = RouteOutcomes::default();
+    (run_pipeline(objects, options, None, Some(&mut outcomes)), outcomes)
 }
 
 /// The same, with the configuration as a tree that can be written out.
 #[cfg(test)]
-pub(crate) fn worked_out(objects: &Objects, options: &Options) -> (Item, Answer) {
+pub(crate) fn translate_with_document(objects: &Objects, options: &Options) -> (Item, Translation) {
     let mut document = Item::section(&Origin::Nowhere);
-    let answer = translate(objects, options, Some(&mut document), None);
-    (document, answer)
+    let translation = run_pipeline(objects, options, Some(&mut document), None);
+    (document, translation)
 }
 
 /// Translates `objects`, and stores the document that the configuration was read from in `source`.
-fn translate(
+fn run_pipeline(
     objects: &Objects,
     options: &Options,
     source: Option<&mut Item>,
-    outcomes: Option<&mut Outcomes>,
-) -> Answer {
+    outcomes: Option<&mut RouteOutcomes>,
+) -> Translation {
     let mut diagnostics = Diagnostics::default();
     let mut notes = Vec::new();
     let grants = Grants::read(objects, &mut notes);
@@ -79,25 +79,25 @@ fn translate(
     };
 
     let ingresses = Ingresses::read(objects, options, &mut diagnostics, &mut notes);
-    let shared = Name::new(&*options.namespace, INGRESSES);
+    let shared = Name::new(&*options.namespace, INGRESS_GATEWAY);
     let classes = gateways::classes(objects, options, &mut notes);
     let mut gateways = gateways::read(keychain, &classes, &mut notes);
     // DNS points to the address of their Service, which therefore outlives the last Ingress.
-    let service = objects.get(Kind::Service, &services::of_ingresses(options));
+    let service = objects.get(Kind::Service, &services::ingress_service(options));
     if !ingresses.is_empty() || service.is_some() {
         let certificates =
             ingresses.certificates(keychain, options.default_certificate.as_ref(), &mut diagnostics);
-        gateways.push(Gateway::of_ingresses(
+        gateways.push(Gateway::for_ingresses(
             &shared,
             certificates,
             ingresses.has_passthrough(),
         ));
     }
-    let entrances = services::entrances(&gateways, objects, options);
+    let entrances = services::service_states(&gateways, objects, options);
     services::report_blocked(&gateways, &entrances, options, &mut diagnostics.unenforced);
-    let policies = Policies::read(keychain, &mut notes);
+    let policies = TlsPolicies::read(keychain, &mut notes);
 
-    let backends = Backends {
+    let backends = Resolver {
         keychain,
         policies: &policies,
         allows_external_names: options.allows_external_names,
@@ -105,13 +105,13 @@ fn translate(
         ignores_protocol_hints: false,
     };
     let mut routes = routes::read(objects, backends, &mut notes);
-    let mut limits = Limits::read(objects, &mut notes);
+    let mut limits = LimitPolicies::read(objects, &mut notes);
     let (ingress_routes, advice) = ingresses.routes(backends, (&shared, &limits), &mut diagnostics);
     routes.extend(ingress_routes);
-    let mut attachments = attachment::all(&routes, &gateways, objects);
+    let mut attachments = attachment::attach_routes(&routes, &gateways, objects);
     if options.has_exclusive_hosts {
         tenancy::reserve_hosts(&mut routes, (&gateways, &attachments), options);
-        attachments = attachment::all(&routes, &gateways, objects);
+        attachments = attachment::attach_routes(&routes, &gateways, objects);
     }
     // Also for a route that no listener accepts: an annotation may be the reason.
     let own = routes
@@ -120,39 +120,39 @@ fn translate(
         .filter(|(_, parents)| !parents.is_empty());
     diagnostics
         .warnings
-        .extend(own.flat_map(|(route, _)| route.annotation_notes()));
+        .extend(own.flat_map(|(route, _)| route.annotation_warnings()));
     let served = routes.iter_mut().zip(&attachments);
-    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.listeners.is_ok()));
+    let served = served.filter(|(_, parents)| parents.iter().any(|parent| parent.select_listeners.is_ok()));
     let served = served.map(|(route, _)| route);
-    let mut terms = kong::read(objects, &grants, served, options, &mut notes);
-    notes.extend(terms.trouble.clone());
-    diagnostics.warnings.append(&mut terms.differences);
-    diagnostics.unenforced.extend(terms.unenforced.drain(..));
-    let policies_of = |gateway: &Name, listener: &Listener| limits.of_listener(gateway, listener);
+    let mut kong_config = kong::translate(objects, &grants, served, options, &mut notes);
+    notes.extend(kong_config.error.clone());
+    diagnostics.warnings.append(&mut kong_config.warnings);
+    diagnostics.unenforced.extend(kong_config.unenforced.drain(..));
+    let policies_of = |gateway: &Name, listener: &Listener| limits.for_listener(gateway, listener);
     let mut table = route_table::build(&gateways, &entrances, &routes, &attachments, policies_of);
-    for gateway in table.unserved.iter().map(|index| gateways[*index].object.name) {
+    for gateway in table.unserved_gateways.iter().map(|index| gateways[*index].object.name) {
         let message =
             "some of its ports are not served: the maximum number of listeners or routes has been reached";
         diagnostics.warn((Kind::Gateway, gateway.clone()), message);
     }
     let restricted = ingresses.restricted();
     let exposed = table.close_exposed(&routes, &restricted);
-    let mut common = options.modes();
-    for (key, item) in terms.common.iter().filter(|(key, _)| *key != "all_routes") {
+    let mut common = options.sync_sections();
+    for (key, item) in kong_config.sections.iter().filter(|(key, _)| *key != "all_routes") {
         common.put(*key, item.clone());
     }
-    let is_guarded = |route: &ProxyRoute<'_>| terms.is_guarded(route.class);
-    let (mut rules, reached) = limits.rules(&table, &routes, &common, &is_guarded);
-    limits.report(&reached, &mut diagnostics.unenforced);
-    let mut others = terms.to_rules(&table.names_by_class());
+    let requires_auth = |route: &ProxyRoute<'_>| kong_config.requires_auth(route.plugin_set);
+    let (mut rules, effects) = limits.rules(&table, &routes, &common, &requires_auth);
+    limits.report_problems(&effects, &mut diagnostics.unenforced);
+    let mut others = kong_config.to_rules(&table.names_by_class());
     others.extend(ingresses.limits(&table.names_by_ingress(&routes), options));
-    rules.extend(dry_run::sound(others, &common, |origin, problem| {
+    rules.extend(dry_run::salvage_rules(others, &common, |origin, problem| {
         report_rule(origin, problem, &mut diagnostics);
     }));
-    let rules = rule_names::settled(rules, objects, options, &mut diagnostics.unenforced);
+    let rules = rule_names::make_unique(rules, objects, options, &mut diagnostics.unenforced);
     let assemble = || {
-        let mut document = table.to_document(&gateways, &terms, |route| reached.closes(route), options);
-        let all_routes = terms.common.iter().filter(|(key, _)| *key == "all_routes");
+        let mut document = table.to_document(&gateways, &kong_config, |route| effects.closes(route), options);
+        let all_routes = kong_config.sections.iter().filter(|(key, _)| *key == "all_routes");
         put_all(&mut document, common.entries());
         put_all(&mut document, all_routes.map(|(key, item)| (*key, item)));
         document.put("rules", Item::list(&Origin::Nowhere, rules.iter().cloned()));
@@ -168,50 +168,50 @@ fn translate(
     let mut rejected = report_rejections(validated.rejections, &table.routes, &mut diagnostics);
     rejected.extend(exposed);
     if let (Some(outcomes), Ok(config)) = (outcomes, &validated.config) {
-        *outcomes = Outcomes::new((&routes, &attachments), &table, (&reached, &rejected), config);
+        *outcomes = RouteOutcomes::new((&routes, &attachments), &table, (&effects, &rejected), config);
     }
-    for (route, rule) in table.left_out {
-        routes[route].rules[rule].leave_out();
+    for (route, rule) in table.omitted_rules {
+        routes[route].rules[rule].omit();
     }
     for ((route, rule), message) in rejected {
-        routes[route].rules[rule].refuse(unsupported(message));
+        routes[route].rules[rule].reject(unsupported(message));
     }
-    report_broken_guards(&routes, &restricted, &mut diagnostics.unenforced);
+    report_restricted_paths(&routes, &restricted, &mut diagnostics.unenforced);
     let configuration = validated.config.map_err(|errors| {
         notes.push(format!(
             "invalid configuration from Kubernetes resources; keeping the previous one: {errors}"
         ));
     });
-    let mut news = News::new(objects, options);
-    news.extend(classes.iter().map(|class| class_status(class, options)));
+    let mut collector = StatusCollector::new(objects, options);
+    collector.extend(classes.iter().map(|class| class_status(class, options)));
     for (index, (gateway, entrance)) in gateways.iter().zip(&entrances).enumerate() {
         if *gateway.object.name == shared {
-            news.extend(ingresses.statuses(entrance));
+            collector.extend(ingresses.statuses(entrance));
             continue;
         }
-        let attached = attachment::counts(index, gateway, &routes, &attachments);
-        news.extend(gateway_statuses(gateway, entrance, &attached, options));
+        let attached = attachment::route_counts(index, gateway, &routes, &attachments);
+        collector.extend(gateway_statuses(gateway, entrance, &attached, options));
     }
     for (route, parents) in routes.iter().zip(&attachments) {
         if route.kind == Kind::Ingress {
             route
-                .troubles()
+                .problem_messages()
                 .for_each(|text| diagnostics.warn(route.key(), text));
             continue;
         }
-        news.extend(route_status(route, parents, &gateways, options));
+        collector.extend(route_status(route, parents, &gateways, options));
     }
-    news.extend(policies.statuses(&routes, &attachments, &gateways, options));
-    news.extend(limits.statuses((&reached, &diagnostics.unenforced), &gateways, objects, options));
-    news.extend(kong::statuses(
-        &terms.told,
+    collector.extend(policies.statuses(&routes, &attachments, &gateways, options));
+    collector.extend(limits.statuses((&effects, &diagnostics.unenforced), &gateways, objects, options));
+    collector.extend(kong::statuses(
+        &kong_config.results,
         &diagnostics.unenforced,
         objects,
         options,
     ));
     // After the statuses: a missing target does not affect the conditions of the other targets.
     limits.report_targets(objects, &mut diagnostics.unenforced);
-    news.advise(ingresses.advice().chain(advice));
+    collector.add_advisories(ingresses.advice().chain(advice));
     let nginx_settings = ingress::nginx_settings(objects, options);
     let mut services = Vec::new();
     for (gateway, entrance) in gateways.iter().zip(&entrances) {
@@ -223,8 +223,8 @@ fn translate(
             .warnings
             .extend(services::ignored_keys(gateway, options));
     }
-    let (statuses, events) = news.finish(diagnostics.warnings);
-    Answer {
+    let (statuses, events) = collector.finish(diagnostics.warnings);
+    Translation {
         configuration: configuration.ok(),
         unenforced: diagnostics.unenforced.into_list(),
         statuses: if options.is_trial { Vec::new() } else { statuses },
@@ -237,7 +237,7 @@ fn translate(
 
 /// Reports a problem of a rate limit rule to the object that it came from.
 fn report_rule(origin: &Origin, problem: String, diagnostics: &mut Diagnostics) {
-    let Some(key) = key_of(origin) else { return };
+    let Some(key) = origin_key(origin) else { return };
     // The other kinds get an Event from their status conditions.
     if key.0 == Kind::Ingress {
         diagnostics.warn(key.clone(), &problem);
@@ -256,7 +256,7 @@ fn report_rejections(
         match rejection.list {
             "routes" => drop(by_route.entry(rejection.name).or_insert(rejection.message)),
             "rules" => report_rule(&rejection.origin, rejection.message, diagnostics),
-            list => match key_of(&rejection.origin) {
+            list => match origin_key(&rejection.origin) {
                 Some(key) if list == "upstreams" => diagnostics.warn_unenforced(key, rejection.message),
                 Some(key) => diagnostics.warn(key, rejection.message),
                 None => {}
@@ -270,10 +270,10 @@ fn report_rejections(
 }
 
 /// Reports the invalid paths of the `restricted` Ingresses, whose address lists are not enforced as written.
-fn report_broken_guards(routes: &[Route<'_>], restricted: &BTreeSet<&Name>, gaps: &mut Gaps) {
+fn report_restricted_paths(routes: &[Route<'_>], restricted: &BTreeSet<&Name>, unenforced: &mut UnenforcedSet) {
     let is_restricted = |route: &&Route<'_>| route.kind == Kind::Ingress && restricted.contains(route.name);
     for route in routes.iter().filter(is_restricted) {
-        let problems = route.rules.iter().filter_map(|rule| rule.broken.as_ref());
-        gaps.extend(problems.map(|problem| (route.key(), problem.message.clone())));
+        let problems = route.rules.iter().filter_map(|rule| rule.problem.as_ref());
+        unenforced.extend(problems.map(|problem| (route.key(), problem.message.clone())));
     }
 }

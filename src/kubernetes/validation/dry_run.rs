@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigError, ConfigErrors, Origin, Step, Surroundings};
+use weir_config::{Config, ConfigError, ConfigErrors, Origin, PathStep, HostInfo};
 
 use super::salvage::{root_causes, salvage};
 use crate::document::section_of;
@@ -13,7 +13,7 @@ use crate::document::section_of;
 const PASSES_MAX: usize = 12;
 
 /// Parts that are tried at once: together they stay below every bound that routes share.
-pub(crate) const CHUNK: usize = 256;
+pub(crate) const BATCH_SIZE: usize = 256;
 
 /// The upstream that all lead to here.
 pub(crate) const UPSTREAM: &str = "judged";
@@ -23,12 +23,12 @@ pub(crate) const ROUTES: [&str; 2] = ["open", "guarded"];
 
 /// What is wrong with each of `routes`, which have neither name nor hosts; `None` where nothing is.
 pub(crate) fn problems(routes: &[Item]) -> Vec<Option<String>> {
-    all(routes, &read_routes)
+    find_problems(routes, &resolve_routes)
 }
 
 /// The enforceable part of one rule.
 #[derive(Default)]
-pub(crate) struct Checked {
+pub(crate) struct CheckedRule {
     pub(crate) rule: Option<Item>,
     pub(crate) problems: Vec<String>,
     /// Whether the rule's routes must reject all requests.
@@ -37,12 +37,12 @@ pub(crate) struct Checked {
 
 /// Reduces the rules of each of `groups` to their valid parts. The rules apply to [`ROUTES`], and `common` has the other sections
 /// of the configuration.
-pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<Checked>> {
-    let problems = all(&groups, &|groups| read_rules(groups, common));
+pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<CheckedRule>> {
+    let problems = find_problems(&groups, &|groups| resolve_rules(groups, common));
     let checked = groups.into_iter().zip(problems).map(|(rules, problem)| {
-        let unchanged = |rule| Checked {
+        let unchanged = |rule| CheckedRule {
             rule: Some(rule),
-            ..Checked::default()
+            ..CheckedRule::default()
         };
         let mut rules: Vec<_> = rules.into_iter().map(unchanged).collect();
         if problem.is_some() {
@@ -53,40 +53,40 @@ pub(crate) fn rules(groups: Vec<Vec<Item>>, common: &Item) -> Vec<Vec<Checked>> 
     checked.collect()
 }
 
-fn repair(rules: &mut [Checked], common: &Item) {
+fn repair(rules: &mut [CheckedRule], common: &Item) {
     for pass in 0.. {
-        let mut left: Vec<_> = rules.iter_mut().filter(|one| one.rule.is_some()).collect();
-        let group = left.iter().filter_map(|one| one.rule.clone()).collect();
-        let Err(errors) = read_rules(&[group], common) else {
+        let mut remaining: Vec<_> = rules.iter_mut().filter(|one| one.rule.is_some()).collect();
+        let group = remaining.iter().filter_map(|one| one.rule.clone()).collect();
+        let Err(errors) = resolve_rules(&[group], common) else {
             return;
         };
         let mut by_rule = BTreeMap::<usize, Vec<_>>::new();
         for (path, error) in root_causes(&errors) {
-            if let [list, Step::Index(index), path @ ..] = path
+            if let [list, PathStep::Index(index), path @ ..] = path
                 && list.is_key("rules")
             {
                 let path = if pass < PASSES_MAX { path } else { &[] };
                 by_rule.entry(*index).or_default().push((path, error));
             }
         }
-        by_rule.retain(|index, _| *index < left.len());
+        by_rule.retain(|index, _| *index < remaining.len());
         if by_rule.is_empty() {
             return;
         }
         for (index, errors) in by_rule {
-            let checked = &mut *left[index];
+            let checked = &mut *remaining[index];
             let Some(rule) = checked.rule.take() else { continue };
             let (paths, errors): (Vec<_>, Vec<_>) = errors.into_iter().unzip();
             let salvaged = salvage(&rule, &paths);
             checked.rule = salvaged.rule;
             checked.closes_routes |= salvaged.closes_routes;
-            checked.problems.extend(errors.into_iter().map(told));
+            checked.problems.extend(errors.into_iter().map(error_message));
         }
     }
 }
 
 /// Reduces `rules` to their valid parts, each by itself, and passes the problems to `report`. They must have no `deny` list.
-pub(crate) fn sound(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Origin, String)) -> Vec<Item> {
+pub(crate) fn salvage_rules(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Origin, String)) -> Vec<Item> {
     let alone = rules.iter().map(|rule| {
         let mut rule = rule.clone();
         rule.take("one_of");
@@ -98,7 +98,7 @@ pub(crate) fn sound(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Ori
         .into_iter()
         .zip(checked)
         .filter_map(|(mut written, checked)| {
-            let effect = effect(&checked);
+            let effect = describe_effect(&checked);
             for problem in checked.problems {
                 report(written.origin(), format!("{problem} ({effect})"));
             }
@@ -114,7 +114,7 @@ pub(crate) fn sound(rules: Vec<Item>, common: &Item, mut report: impl FnMut(&Ori
 }
 
 /// Describes the effect of a rule's problems.
-pub(crate) fn effect(checked: &Checked) -> &'static str {
+pub(crate) fn describe_effect(checked: &CheckedRule) -> &'static str {
     match (checked.closes_routes, &checked.rule) {
         (true, _) => "`deny` cannot be enforced, so requests are rejected with 503",
         (false, None) => "the rule is not enforced",
@@ -122,56 +122,56 @@ pub(crate) fn effect(checked: &Checked) -> &'static str {
     }
 }
 
-type Read<'r, T> = &'r dyn Fn(&[T]) -> Result<Config, ConfigErrors>;
+type Validator<'r, T> = &'r dyn Fn(&[T]) -> Result<Config, ConfigErrors>;
 
-fn all<T>(parts: &[T], read: Read<'_, T>) -> Vec<Option<String>> {
+fn find_problems<T>(parts: &[T], read: Validator<'_, T>) -> Vec<Option<String>> {
     let mut problems = vec![None; parts.len()];
-    for (parts, problems) in parts.chunks(CHUNK).zip(problems.chunks_mut(CHUNK)) {
-        judge(parts, problems, read);
+    for (parts, problems) in parts.chunks(BATCH_SIZE).zip(problems.chunks_mut(BATCH_SIZE)) {
+        bisect(parts, problems, read);
     }
     problems
 }
 
 /// Halves that are fine take one look, however many parts are in them.
-fn judge<T>(parts: &[T], problems: &mut [Option<String>], read: Read<'_, T>) {
+fn bisect<T>(parts: &[T], problems: &mut [Option<String>], read: Validator<'_, T>) {
     let Err(errors) = read(parts) else { return };
     if let [problem] = problems {
-        *problem = Some(errors.as_slice().first().map(told).unwrap_or_default());
+        *problem = Some(errors.as_slice().first().map(error_message).unwrap_or_default());
         return;
     }
     let middle = parts.len() / 2;
     let (first, second) = problems.split_at_mut(middle);
-    judge(&parts[..middle], first, read);
-    judge(&parts[middle..], second, read);
+    bisect(&parts[..middle], first, read);
+    bisect(&parts[middle..], second, read);
 }
 
-fn read_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
-    let here = Origin::Nowhere;
+fn resolve_rules(groups: &[Vec<Item>], common: &Item) -> Result<Config, ConfigErrors> {
+    let origin = Origin::Nowhere;
     let mut document = common.clone();
     let routes = ROUTES.map(|name| {
-        let mut route = section_of(&here, &[("name", &name)]);
-        route.put("hosts", Item::texts(&here, [format!("{name}.judged")]));
+        let mut route = section_of(&origin, &[("name", &name)]);
+        route.put("hosts", Item::texts(&origin, [format!("{name}.judged")]));
         route.set("upstream", UPSTREAM);
         route.set("auth", if name == "guarded" { "on" } else { "off" });
         route
     });
     put_routes(&mut document, routes);
-    document.put("rules", Item::list(&here, groups.iter().flatten().cloned()));
-    resolved(document)
+    document.put("rules", Item::list(&origin, groups.iter().flatten().cloned()));
+    resolve(document)
 }
 
-fn read_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
-    let here = Origin::Nowhere;
+fn resolve_routes(routes: &[Item]) -> Result<Config, ConfigErrors> {
+    let origin = Origin::Nowhere;
     let named = routes.iter().enumerate().map(|(index, route)| {
         let mut route = route.clone();
         route.set("name", index);
         // So that none takes what another has.
-        route.put("hosts", Item::texts(&here, [format!("host{index}.judged")]));
+        route.put("hosts", Item::texts(&origin, [format!("host{index}.judged")]));
         route
     });
-    let mut document = Item::section(&here);
+    let mut document = Item::section(&origin);
     put_routes(&mut document, named);
-    resolved(document)
+    resolve(document)
 }
 
 /// Adds `routes`, and the [`UPSTREAM`] that they lead to.
@@ -182,16 +182,16 @@ fn put_routes(document: &mut Item, routes: impl IntoIterator<Item = Item>) {
     document.put("routes", Item::list(&Origin::Nowhere, routes));
 }
 
-fn resolved(document: Item) -> Result<Config, ConfigErrors> {
-    let anywhere = Surroundings {
+fn resolve(document: Item) -> Result<Config, ConfigErrors> {
+    let surroundings = HostInfo {
         host_name: Some(UPSTREAM.to_owned()),
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
-    Config::resolve(document.into_layer(), &anywhere)
+    Config::resolve(document.into_layer(), &surroundings)
 }
 
 /// What `error` says, with the key as an object has it: without the place of the part that the object became.
-pub(crate) fn told(error: &ConfigError) -> String {
+pub(crate) fn error_message(error: &ConfigError) -> String {
     let key = error.key.split_once("].").map_or("", |(_, key)| key);
     let remedy = if error.remedy.is_empty() { "" } else { "; " };
     let colon = if key.is_empty() { "" } else { ": " };

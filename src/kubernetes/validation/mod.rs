@@ -12,6 +12,6 @@ pub(crate) mod repair;
 pub(crate) mod rule_names;
 mod salvage;
 
-pub(crate) use dry_run::told;
+pub(crate) use dry_run::error_message;
 pub(crate) use enforcement::{has_all_addresses, is_enforcing, restricts_addresses};
-pub(crate) use repair::{Rejection, closed, placeholder_route};
+pub(crate) use repair::{Rejection, closed_route, placeholder_route};

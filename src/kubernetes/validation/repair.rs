@@ -8,16 +8,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use weir_config::document::Item;
-use weir_config::{Config, ConfigErrors, Origin, Step, Surroundings, maxima};
+use weir_config::{Config, ConfigErrors, Origin, PathStep, HostInfo, maxima};
 
-use super::dry_run::told;
-use super::salvage::{root_causes, salvage, without};
-use crate::backend::service_of;
+use super::dry_run::error_message;
+use super::salvage::{root_causes, salvage, without_paths};
+use crate::backend::service_key;
 use crate::document::{elements_at, section_of, texts_at};
 use crate::options::ReservedNames;
 
 /// The lists of a configuration. An error in one can cause errors in later ones, so they are repaired in this order.
-const LISTS: [&str; 6] = [
+const REPAIR_ORDER: [&str; 6] = [
     "listen",
     "consumer_groups",
     "consumers",
@@ -27,7 +27,7 @@ const LISTS: [&str; 6] = [
 ];
 
 /// The status of a closed route.
-const CLOSED: u16 = 503;
+const CLOSED_STATUS: u16 = 503;
 
 /// An element that is not served as written.
 #[derive(Debug)]
@@ -85,23 +85,23 @@ pub(crate) fn validate(
 }
 
 fn resolve(document: Item) -> Result<Config, ConfigErrors> {
-    let surroundings = Surroundings {
+    let surroundings = HostInfo {
         host_name: Some("kubernetes".to_owned()),
         services: true,
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     Config::resolve(document.into_layer(), &surroundings)
 }
 
 /// A route that matches the same requests as `route` and rejects them. It keeps `auth`, which rules may depend on.
-pub(crate) fn closed(route: &Item) -> Item {
+pub(crate) fn closed_route(route: &Item) -> Item {
     let mut closed = Item::section(route.origin());
     for key in ["name", "listeners", "hosts", "matches", "auth"] {
         if let Some(value) = route.get(key) {
             closed.put(key, value.clone());
         }
     }
-    closed.put("respond", section_of(route.origin(), &[("status", &CLOSED)]));
+    closed.put("respond", section_of(route.origin(), &[("status", &CLOSED_STATUS)]));
     closed
 }
 
@@ -137,8 +137,8 @@ impl Draft {
     fn edit(&mut self, list: &str, mut edit: impl FnMut(usize, &Item) -> Option<Item>) {
         if let Some(old) = self.document.take(list) {
             let elements = old.elements().iter().enumerate();
-            let kept = elements.filter_map(|(index, element)| edit(index, element));
-            self.document.put(list, Item::list(old.origin(), kept));
+            let retained = elements.filter_map(|(index, element)| edit(index, element));
+            self.document.put(list, Item::list(old.origin(), retained));
         }
     }
 
@@ -178,21 +178,21 @@ impl Draft {
 
     /// Repairs the first list that has `errors`. Returns false if nothing can be repaired.
     fn repair(&mut self, errors: &ConfigErrors) -> bool {
-        for list in LISTS {
-            let mut paths = BTreeMap::<usize, Vec<&[Step]>>::new();
+        for list in REPAIR_ORDER {
+            let mut paths = BTreeMap::<usize, Vec<&[PathStep]>>::new();
             for (path, error) in root_causes(errors) {
                 let length = self.list(list).len();
                 let (indexes, path) = match path {
-                    [of, Step::Index(index), path @ ..] if of.is_key(list) => {
+                    [first, PathStep::Index(index), path @ ..] if first.is_key(list) => {
                         (*index..length.min(index + 1), path)
                     }
                     // An error of the list itself is an exceeded maximum, and the newest elements come last.
-                    [of, path @ ..] if of.is_key(list) => (excess(list, length), path),
+                    [first, path @ ..] if first.is_key(list) => (excess_range(list, length), path),
                     _ => continue,
                 };
                 for index in indexes {
                     paths.entry(index).or_default().push(path);
-                    self.reject(list, index, told(error));
+                    self.reject(list, index, error_message(error));
                 }
             }
             if !paths.is_empty() {
@@ -203,7 +203,7 @@ impl Draft {
         false
     }
 
-    fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&[Step]>>) {
+    fn repair_list(&mut self, list: &str, paths: &BTreeMap<usize, Vec<&[PathStep]>>) {
         let (mut routes, mut services) = (BTreeSet::new(), BTreeSet::new());
         self.edit(list, |index, element| {
             let Some(paths) = paths.get(&index) else {
@@ -216,7 +216,7 @@ impl Draft {
                     let salvaged = salvage(element, paths);
                     if salvaged.closes_routes {
                         routes.extend(texts_at(element, "route").map(str::to_owned));
-                        services.extend(texts_at(element, "upstream").map(|one| service_of(one).to_owned()));
+                        services.extend(texts_at(element, "upstream").map(|one| service_key(one).to_owned()));
                     }
                     salvaged.rule
                 }
@@ -226,8 +226,8 @@ impl Draft {
         if !routes.is_empty() || !services.is_empty() {
             self.edit("routes", |_, route| {
                 let closes = routes.contains(name(route))
-                    || upstreams_of(route).any(|one| services.contains(service_of(one)));
-                Some(if closes { closed(route) } else { route.clone() })
+                    || upstreams_of(route).any(|one| services.contains(service_key(one)));
+                Some(if closes { closed_route(route) } else { route.clone() })
             });
         }
     }
@@ -236,17 +236,17 @@ impl Draft {
     fn remove_dangling_references(&mut self) {
         let (listeners, upstreams) = (self.names("listen"), self.names("upstreams"));
         self.edit("routes", |_, route| {
-            let route = restricted(route, "listeners", &listeners)?;
+            let route = retain_known(route, "listeners", &listeners)?;
             let is_complete = upstreams_of(&route).all(|one| upstreams.contains(one));
-            Some(if is_complete { route } else { closed(&route) })
+            Some(if is_complete { route } else { closed_route(&route) })
         });
         let routes = self.names("routes");
-        let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_of(one), one)).collect();
+        let by_service: BTreeMap<_, _> = upstreams.iter().map(|one| (service_key(one), one)).collect();
         self.edit("rules", |_, rule| {
-            let mut rule = restricted(rule, "route", &routes)?;
+            let mut rule = retain_known(rule, "route", &routes)?;
             // A rule of a Service remains as long as any of its upstreams does.
             let removed = texts_at(&rule, "upstream").find(|one| !upstreams.contains(*one));
-            if let Some(other) = removed.map(|one| by_service.get(service_of(one)).copied()) {
+            if let Some(other) = removed.map(|one| by_service.get(service_key(one)).copied()) {
                 rule.set("upstream", other?);
             }
             Some(rule)
@@ -261,35 +261,35 @@ impl Draft {
 }
 
 /// The elements to remove from a `list` of this length that exceeds a maximum.
-fn excess(list: &str, length: usize) -> Range<usize> {
+fn excess_range(list: &str, length: usize) -> Range<usize> {
     let maximum = match list {
         "consumers" => maxima::CONSUMERS,
         "rules" => maxima::RULES,
         _ => length,
     };
     // If the maximum is not that of the length, several passes approach it.
-    let kept = if length > maximum {
+    let retained = if length > maximum {
         maximum
     } else {
         length - length.div_ceil(64)
     };
-    kept..length
+    retained..length
 }
 
 /// Only certificates are removed from a listener: without any other TLS setting it would be less secure than specified.
-fn repaired_listener(listener: &Item, paths: &[&[Step]]) -> Option<Item> {
+fn repaired_listener(listener: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     let certificates = paths.iter().map(|path| match path {
-        [tls, list, Step::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
+        [tls, list, PathStep::Index(_), ..] if tls.is_key("tls") && list.is_key("certificates") => path.get(..3),
         _ => None,
     });
-    let rest = without(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
+    let rest = without_paths(listener, &certificates.collect::<Option<Vec<_>>>()?)?;
     rest.get("tls")?.get("certificates")?;
     Some(rest)
 }
 
 /// Closes a route, or removes it if it is invalid even when closed.
-fn repaired_route(route: &Item, paths: &[&[Step]]) -> Option<Item> {
-    let mut repaired = closed(route);
+fn repaired_route(route: &Item, paths: &[&[PathStep]]) -> Option<Item> {
+    let mut repaired = closed_route(route);
     if paths
         .iter()
         .any(|path| path.first().is_some_and(|step| step.is_key("auth")))
@@ -300,19 +300,19 @@ fn repaired_route(route: &Item, paths: &[&[Step]]) -> Option<Item> {
 }
 
 /// `element` with only the `known` names under `key`; `None` if it had some and none is left.
-fn restricted(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
-    let mut restricted = element.clone();
+fn retain_known(element: &Item, key: &str, known: &BTreeSet<String>) -> Option<Item> {
+    let mut result = element.clone();
     if texts_at(element, key).any(|one| !known.contains(one)) {
-        let kept = Item::texts(
+        let retained = Item::texts(
             element.origin(),
             texts_at(element, key).filter(|one| known.contains(*one)),
         );
-        if kept.is_empty() {
+        if retained.is_empty() {
             return None;
         }
-        restricted.put(key, kept);
+        result.put(key, retained);
     }
-    Some(restricted)
+    Some(result)
 }
 
 fn needs_system_roots(upstream: &Item) -> bool {

@@ -6,25 +6,25 @@ use weir_config::document::Item;
 
 use crate::document::text_at;
 use crate::options::Options;
-use crate::report::Gaps;
-use crate::resources::{Objects, hashed, key_of};
+use crate::report::UnenforcedSet;
+use crate::resources::{Objects, with_hash, origin_key};
 
 /// Makes the names of `rules` unique, and removes `one_of` from a rule that is alone in its set. Counters are keyed by rule name,
 /// so the configuration file, and then the older object, keeps a contested name. The other rule gets a suffix, and so does one whose
 /// runtime override conflicts with it. The result is sorted oldest first, so that an excess of rules affects only the newest.
-pub(crate) fn settled(
-    mut settled: Vec<Item>,
+pub(crate) fn make_unique(
+    mut rules: Vec<Item>,
     objects: &Objects,
     options: &Options,
-    gaps: &mut Gaps,
+    unenforced: &mut UnenforcedSet,
 ) -> Vec<Item> {
-    settled.sort_by_cached_key(|rule| {
-        let (kind, name) = key_of(rule.origin())?;
+    rules.sort_by_cached_key(|rule| {
+        let (kind, name) = origin_key(rule.origin())?;
         Some(objects.metadata(kind, &name)?.creation_timestamp)
     });
     let mut by_name = BTreeMap::<String, Vec<usize>>::new();
     let mut sets = BTreeMap::<String, usize>::new();
-    for (index, rule) in settled.iter().enumerate() {
+    for (index, rule) in rules.iter().enumerate() {
         let name = text_at(rule, "name").unwrap_or_default();
         by_name.entry(name.to_owned()).or_default().push(index);
         if let Some(set) = text_at(rule, "one_of") {
@@ -39,18 +39,18 @@ pub(crate) fn settled(
             let message = format!(
                 "the runtime override of rule `{name}` conflicts with the rule and is not applied; remove it with `weir limits unset {name}`"
             );
-            gaps.extend(key_of(settled[indexes[0]].origin()).map(|key| (key, message)));
+            unenforced.extend(origin_key(rules[indexes[0]].origin()).map(|key| (key, message)));
         }
         let first_keeps_name = !is_reserved && !has_conflict;
         for index in indexes.into_iter().skip(first_keeps_name.into()) {
-            let rule = &mut settled[index];
-            rule.set("name", hashed(&name, &format!("{} {name}", rule.origin())));
+            let rule = &mut rules[index];
+            rule.set("name", with_hash(&name, &format!("{} {name}", rule.origin())));
         }
     }
-    for rule in &mut settled {
+    for rule in &mut rules {
         if text_at(rule, "one_of").is_some_and(|set| sets.get(set) == Some(&1)) {
             rule.take("one_of");
         }
     }
-    settled
+    rules
 }

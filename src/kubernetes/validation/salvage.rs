@@ -4,8 +4,8 @@
 //! closed: if a client that it names could otherwise get through, the rule's routes are closed.
 
 use weir_config::document::Item;
-use weir_config::{ConfigError, ConfigErrors, Step};
-use weir_rules::Who;
+use weir_config::{ConfigError, ConfigErrors, PathStep};
+use weir_rules::Selector;
 
 use super::enforcement::is_shadow;
 use crate::document::{elements_at, text_at};
@@ -23,10 +23,10 @@ pub(crate) struct Salvaged {
 
 /// Removes the values at `paths` from `rule`. A path is relative to the rule, and the empty path is the rule
 /// itself. The result can be invalid in turn, so callers validate it again.
-pub(crate) fn salvage(rule: &Item, paths: &[&[Step]]) -> Salvaged {
+pub(crate) fn salvage(rule: &Item, paths: &[&[PathStep]]) -> Salvaged {
     let has_deny = rule.get("deny").is_some() && !is_shadow(rule);
     let mut closes_routes = has_deny && paths.iter().any(|path| weakens_deny(rule, path));
-    let Some(mut rest) = without(rule, paths).filter(|rest| rest.get("name").is_some()) else {
+    let Some(mut rest) = without_paths(rule, paths).filter(|rest| rest.get("name").is_some()) else {
         return Salvaged {
             rule: None,
             closes_routes: has_deny,
@@ -56,8 +56,8 @@ fn has_quota(rule: &Item) -> bool {
 }
 
 /// Whether removing the value at `path` could admit a client that the rule denies.
-fn weakens_deny(rule: &Item, path: &[Step]) -> bool {
-    let entries = |key| -> Vec<Option<Who>> {
+fn weakens_deny(rule: &Item, path: &[PathStep]) -> bool {
+    let entries = |key| -> Vec<Option<Selector>> {
         let elements = elements_at(rule, key);
         elements.iter().map(|one| one.as_text()?.parse().ok()).collect()
     };
@@ -67,22 +67,22 @@ fn weakens_deny(rule: &Item, path: &[Step]) -> bool {
     };
     let listed = entries(key);
     let index = match path {
-        [_, Step::Index(index)] => Some(*index),
+        [_, PathStep::Index(index)] => Some(*index),
         _ => (listed.len() == 1).then_some(0),
     };
-    let Some((index, Some(who))) = index.and_then(|index: usize| Some((index, listed.get(index)?))) else {
+    let Some((index, Some(selector))) = index.and_then(|index: usize| Some((index, listed.get(index)?))) else {
         return true;
     };
-    let is_redundant = listed.iter().take(index).flatten().any(|other| other.covers(who));
+    let is_redundant = listed.iter().take(index).flatten().any(|other| other.covers(selector));
     // A consumer or group that does not exist matches no request.
-    let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| who.covers(only));
-    let matches_nobody = matches!(who, Who::Consumer(_) | Who::Group(_)) && !denies_audience;
+    let denies_audience = key == "deny" && entries("for").iter().flatten().any(|only| selector.covers(only));
+    let matches_nobody = matches!(selector, Selector::Consumer(_) | Selector::Group(_)) && !denies_audience;
     !is_redundant && !matches_nobody
 }
 
 /// Returns `item` without the values at `paths`, or `None` if it has to go as a whole: a path names it or a key that it lacks, or
 /// nothing is left of it.
-pub(crate) fn without(item: &Item, paths: &[&[Step]]) -> Option<Item> {
+pub(crate) fn without_paths(item: &Item, paths: &[&[PathStep]]) -> Option<Item> {
     if paths.is_empty() {
         return Some(item.clone());
     }
@@ -90,35 +90,35 @@ pub(crate) fn without(item: &Item, paths: &[&[Step]]) -> Option<Item> {
         return None;
     }
     let mut matched = 0;
-    let mut child = |step: Step, child: &Item| {
+    let mut child = |step: PathStep, child: &Item| {
         let paths: Vec<_> = paths
             .iter()
             .filter_map(|path| path.strip_prefix(std::slice::from_ref(&step)))
             .collect();
         matched += paths.len();
-        without(child, &paths)
+        without_paths(child, &paths)
     };
     let rest = if item.elements().is_empty() {
         let mut section = Item::section(item.origin());
         for (key, value) in item.entries() {
-            if let Some(value) = child(Step::Key(key.into()), value) {
+            if let Some(value) = child(PathStep::Key(key.into()), value) {
                 section.put(key, value);
             }
         }
         section
     } else {
         let elements = item.elements().iter().enumerate();
-        let kept = elements.filter_map(|(index, element)| child(Step::Index(index), element));
-        Item::list(item.origin(), kept)
+        let retained = elements.filter_map(|(index, element)| child(PathStep::Index(index), element));
+        Item::list(item.origin(), retained)
     };
     (matched >= paths.len() && !rest.is_empty()).then_some(rest)
 }
 
 /// The errors to repair first, with their paths. An invalid part of one rule can make it appear to hide another rule, so errors of a
 /// rule as a whole wait until no other error is left.
-pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[Step], &ConfigError)> {
-    let all = errors.located().map(|(path, error)| (path.steps(), error));
+pub(crate) fn root_causes(errors: &ConfigErrors) -> Vec<(&[PathStep], &ConfigError)> {
+    let all = errors.with_paths().map(|(path, error)| (path.steps(), error));
     let (of_rules, of_parts): (Vec<_>, Vec<_>) =
-        all.partition(|(path, _)| matches!(path, [list, Step::Index(_)] if list.is_key("rules")));
+        all.partition(|(path, _)| matches!(path, [list, PathStep::Index(_)] if list.is_key("rules")));
     if of_parts.is_empty() { of_rules } else { of_parts }
 }

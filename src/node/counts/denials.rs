@@ -15,7 +15,7 @@ const RULES_MAX: usize = 10_000;
 
 /// The denials of one rule for one reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DenialReading {
+pub struct DenialStats {
     /// Name of the rule.
     pub rule: String,
     /// The reason; `None` for the requests that a shadow rule would have denied.
@@ -26,21 +26,21 @@ pub struct DenialReading {
 
 /// The counts of the current rules that have denied.
 #[derive(Default)]
-pub(super) struct Denials(RwLock<BTreeMap<String, DenialCounts>>);
+pub(super) struct DenialCounters(RwLock<BTreeMap<String, RuleDenials>>);
 
 #[derive(Default)]
-struct DenialCounts {
+struct RuleDenials {
     denied: [AtomicU64; DenialReason::ALL.len()],
     shadowed: AtomicU64,
     /// The last minute since 1970 in which it would have denied.
-    shadowed_in: AtomicU64,
+    shadowed_minute: AtomicU64,
     /// The time of the last denial for lack of room, in Unix milliseconds.
     overflowed_at: AtomicU64,
 }
 
-impl Denials {
-    pub(super) fn denied(&self, rule: &str, reason: DenialReason, now: UnixMillis) {
-        self.count(rule, |counts| {
+impl DenialCounters {
+    pub(super) fn record(&self, rule: &str, reason: DenialReason, now: UnixMillis) {
+        self.increment(rule, |counts| {
             if reason == DenialReason::Overflow {
                 counts.overflowed_at.store(now.0, Relaxed);
             }
@@ -58,26 +58,26 @@ impl Denials {
     }
 
     /// Counts a request that `rule` would have denied. Returns true for the first one in each minute.
-    pub(super) fn shadowed(&self, rule: &str, now: UnixMillis) -> bool {
+    pub(super) fn record_shadowed(&self, rule: &str, now: UnixMillis) -> bool {
         let minute = now.0 / 60_000;
         let mut is_first = false;
-        self.count(rule, |counts| {
-            is_first = counts.shadowed_in.swap(minute, Relaxed) != minute;
+        self.increment(rule, |counts| {
+            is_first = counts.shadowed_minute.swap(minute, Relaxed) != minute;
             &counts.shadowed
         });
         is_first
     }
 
-    fn count(&self, rule: &str, mut number: impl FnMut(&DenialCounts) -> &AtomicU64) {
+    fn increment(&self, rule: &str, mut counter: impl FnMut(&RuleDenials) -> &AtomicU64) {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(counts) = rules.get(rule) {
-            number(counts).fetch_add(1, Relaxed);
+            counter(counts).fetch_add(1, Relaxed);
             return;
         }
         drop(rules);
         let mut rules = self.0.write().unwrap_or_else(PoisonError::into_inner);
         if rules.len() < RULES_MAX || rules.contains_key(rule) {
-            number(rules.entry(rule.to_owned()).or_default()).fetch_add(1, Relaxed);
+            counter(rules.entry(rule.to_owned()).or_default()).fetch_add(1, Relaxed);
         }
     }
 
@@ -88,19 +88,19 @@ impl Denials {
     }
 
     /// Returns all nonzero counts.
-    pub(super) fn readings(&self) -> Vec<DenialReading> {
+    pub(super) fn stats(&self) -> Vec<DenialStats> {
         let rules = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        let of_rule = |(rule, counts): (&String, &DenialCounts)| {
+        let of_rule = |(rule, counts): (&String, &RuleDenials)| {
             let denied = DenialReason::ALL.into_iter().zip(&counts.denied);
             let denied = denied.map(|(reason, count)| (Some(reason), count.load(Relaxed)));
             let all = denied.chain([(None, counts.shadowed.load(Relaxed))]);
-            let reading = |(reason, count)| DenialReading {
+            let to_stats = |(reason, count)| DenialStats {
                 rule: rule.clone(),
                 reason,
                 count,
             };
             all.filter(|(_, count)| *count > 0)
-                .map(reading)
+                .map(to_stats)
                 .collect::<Vec<_>>()
         };
         rules.iter().flat_map(of_rule).collect()
@@ -113,10 +113,10 @@ mod tests {
 
     #[test]
     fn only_recent_denials_for_lack_of_room_are_listed_as_overflows() {
-        let denials = Denials::default();
-        denials.denied("early", DenialReason::Overflow, UnixMillis(10));
-        denials.denied("late", DenialReason::Overflow, UnixMillis(11));
-        denials.denied("other", DenialReason::NoShare, UnixMillis(11));
+        let denials = DenialCounters::default();
+        denials.record("early", DenialReason::Overflow, UnixMillis(10));
+        denials.record("late", DenialReason::Overflow, UnixMillis(11));
+        denials.record("other", DenialReason::NoShare, UnixMillis(11));
         assert_eq!(denials.overflowed_since(UnixMillis(9)), ["early", "late"]);
         assert_eq!(denials.overflowed_since(UnixMillis(10)), ["late"]);
     }

@@ -22,21 +22,21 @@ use weir_config::Config;
 use weir_core::UnixMillis;
 use weir_core::decide::{Decision, Limiter, Outcome, Rules};
 use weir_telemetry::clock::wall_clock;
-use weir_telemetry::problem::NOTICE;
+use weir_telemetry::problem::EVENT_TTL;
 
 use ban_log::BanLog;
-use denials::Denials;
-use sharded::{Tallies, Tally};
+use denials::DenialCounters;
+use sharded::{ShardedMap, Sharded};
 use unenforced::UnenforcedRules;
 use waits::WaitCounts;
 
-pub use self::denials::DenialReading;
+pub use self::denials::DenialStats;
 
 /// The counters of one entry point. They outlive reloads, except for those of removed rules.
 pub struct DecisionCounts {
-    outcomes: Tally<Outcomes>,
-    admitted: Tallies<String, AtomicU64>,
-    denials: Denials,
+    outcomes: Sharded<OutcomeCounts>,
+    admitted: ShardedMap<String, AtomicU64>,
+    denials: DenialCounters,
     bans: BanLog,
     waits: WaitCounts,
     unenforced: UnenforcedRules,
@@ -45,10 +45,10 @@ pub struct DecisionCounts {
 
 /// The outcomes that one worker has counted.
 #[derive(Default)]
-struct Outcomes {
+struct OutcomeCounts {
     admitted: AtomicU64,
     denied: AtomicU64,
-    denied_short: AtomicU64,
+    denied_no_tokens: AtomicU64,
     denied_without_share: AtomicU64,
 }
 
@@ -61,7 +61,7 @@ pub struct DecisionTotals {
     /// Denied requests.
     pub denied: u64,
     /// Requests that were denied only for lack of local tokens.
-    pub denied_short: u64,
+    pub denied_no_tokens: u64,
     /// Requests that were denied in a bounded window of which this node has no share.
     pub denied_without_share: u64,
     /// Admissions under a concurrency limit that took no slot.
@@ -71,7 +71,7 @@ pub struct DecisionTotals {
 /// The decisions of one rule since the start, over all entry points.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct RuleReading {
+pub struct RuleStats {
     /// `None` for a rule beyond the bound on names, and for the lists that apply to all rules.
     pub admitted: Option<u64>,
     /// Denials by the label of their reason.
@@ -85,9 +85,9 @@ impl DecisionCounts {
     #[must_use]
     pub fn new(workers: usize) -> Self {
         Self {
-            outcomes: Tally::new(workers),
-            admitted: Tallies::new(workers),
-            denials: Denials::default(),
+            outcomes: Sharded::new(workers),
+            admitted: ShardedMap::new(workers),
+            denials: DenialCounters::default(),
             bans: BanLog::default(),
             waits: WaitCounts::default(),
             unenforced: UnenforcedRules::default(),
@@ -98,7 +98,7 @@ impl DecisionCounts {
     /// Returns the totals over all rules.
     #[must_use]
     pub fn totals(&self) -> DecisionTotals {
-        let sum = |count: fn(&Outcomes) -> &AtomicU64| {
+        let sum = |count: fn(&OutcomeCounts) -> &AtomicU64| {
             self.outcomes
                 .shards()
                 .map(|shard| count(shard).load(Relaxed))
@@ -107,7 +107,7 @@ impl DecisionCounts {
         DecisionTotals {
             admitted: sum(|shard| &shard.admitted),
             denied: sum(|shard| &shard.denied),
-            denied_short: sum(|shard| &shard.denied_short),
+            denied_no_tokens: sum(|shard| &shard.denied_no_tokens),
             denied_without_share: sum(|shard| &shard.denied_without_share),
             without_slot: self.without_slot.load(Relaxed),
         }
@@ -128,12 +128,12 @@ impl DecisionCounts {
 
     /// Returns the nonzero denial counts of each rule.
     #[must_use]
-    pub fn denials(&self) -> Vec<DenialReading> {
-        self.denials.readings()
+    pub fn denials(&self) -> Vec<DenialStats> {
+        self.denials.stats()
     }
 
     /// Reports any concurrency limit of `rule` as not enforced, now or whenever it gets one.
-    pub fn holds_no_slots_for(&self, rule: &str) {
+    pub fn mark_unenforced(&self, rule: &str) {
         self.unenforced.insert(rule, UnixMillis(u64::MAX));
     }
 
@@ -145,7 +145,7 @@ impl DecisionCounts {
 
     /// Returns the rules that recently denied a request because there was no room for its key.
     pub(crate) fn overflowing_rules(&self, now: UnixMillis) -> Vec<String> {
-        self.denials.overflowed_since(now.minus(NOTICE))
+        self.denials.overflowed_since(now.minus(EVENT_TTL))
     }
 
     /// Removes the concurrency limits from an admitted `decision`, and records them as not enforced.
@@ -156,24 +156,24 @@ impl DecisionCounts {
         for state in decision.windows.iter().filter(|state| state.is_concurrency()) {
             if let Some(rule) = limiter.rules().get(state.rule) {
                 self.without_slot.fetch_add(1, Relaxed);
-                self.unenforced.insert(&rule.name, wall_clock().plus(NOTICE));
+                self.unenforced.insert(&rule.name, wall_clock().plus(EVENT_TTL));
             }
         }
         decision.windows.retain(|state| !state.is_concurrency());
     }
 
     /// Adds the counts of each rule to `readings`. The hidden rules for limits that come with a request are left out.
-    pub(crate) fn add_to(&self, readings: &mut BTreeMap<String, RuleReading>) {
+    pub(crate) fn add_to(&self, stats: &mut BTreeMap<String, RuleStats>) {
         let is_visible = |rule: &str| !rule.starts_with(Config::REQUEST_LIMIT_PREFIX);
         let (admitted, denials) = (self.admitted_by_rule(), self.denials());
         for (rule, count) in admitted.into_iter().filter(|(rule, _)| is_visible(rule)) {
-            *readings.entry(rule).or_default().admitted.get_or_insert(0) += count;
+            *stats.entry(rule).or_default().admitted.get_or_insert(0) += count;
         }
         for denial in denials.into_iter().filter(|denial| is_visible(&denial.rule)) {
-            let reading = readings.entry(denial.rule).or_default();
+            let entry = stats.entry(denial.rule).or_default();
             match denial.reason {
-                Some(reason) => *reading.denied.entry(reason.label()).or_default() += denial.count,
-                None => reading.shadowed += denial.count,
+                Some(reason) => *entry.denied.entry(reason.label()).or_default() += denial.count,
+                None => entry.shadowed += denial.count,
             }
         }
     }
@@ -194,7 +194,7 @@ impl fmt::Debug for DecisionCounts {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::{Rule, Significance, SyncMode};
+    use weir_core::{Rule, SendThresholds, SyncMode};
 
     use super::*;
 
@@ -204,7 +204,7 @@ mod tests {
         let limiter = Arc::new(Limiter::new(
             Vec::new(),
             SyncMode::Local,
-            Significance::default(),
+            SendThresholds::default(),
             64,
         ));
         let counts = Arc::new(DecisionCounts::new(2));
@@ -225,12 +225,12 @@ mod tests {
                 counters.admitted([place], place);
                 counters.rejected(&rule.name, DenialReason::DenyList);
             }
-            let mut readings = BTreeMap::new();
-            counts.add_to(&mut readings);
+            let mut stats = BTreeMap::new();
+            counts.add_to(&mut stats);
             let totals =
-                |(name, it): (String, RuleReading)| (name, (it.admitted, it.denied.values().sum::<u64>()));
+                |(name, it): (String, RuleStats)| (name, (it.admitted, it.denied.values().sum::<u64>()));
             assert_eq!(
-                readings.into_iter().map(totals).collect::<BTreeMap<_, _>>(),
+                stats.into_iter().map(totals).collect::<BTreeMap<_, _>>(),
                 expected
             );
         }

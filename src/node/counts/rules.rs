@@ -10,14 +10,14 @@ use weir_core::decide::{Charge, Decision, DenialReason, Limiter, Outcome, Rules,
 use weir_telemetry::clock::wall_clock;
 
 use crate::counts::DecisionCounts;
-use crate::counts::sharded::Tally;
+use crate::counts::sharded::Sharded;
 
 /// The counters of an entry point for one configuration generation, with its rules resolved by place.
 pub struct RuleCounters {
     limiter: Arc<Limiter>,
     counts: Arc<DecisionCounts>,
     rules: Rules,
-    admitted: Vec<Option<Arc<Tally<AtomicU64>>>>,
+    count_admitted: Vec<Option<Arc<Sharded<AtomicU64>>>>,
 }
 
 impl RuleCounters {
@@ -30,26 +30,26 @@ impl RuleCounters {
         let names: HashSet<_> = names.chain([Self::ALL_RULES]).collect();
         counts.admitted.retain(|name| names.contains(name.as_str()));
         counts.denials.retain(|name| names.contains(name));
-        let mut admitted = vec![None; rules.iter().map(|(place, _)| place + 1).max().unwrap_or(0)];
-        for (place, rule) in rules.iter() {
-            admitted[place] = Some(counts.admitted.of(&rule.name));
+        let mut admitted = vec![None; rules.iter().map(|(index, _)| index + 1).max().unwrap_or(0)];
+        for (index, rule) in rules.iter() {
+            admitted[index] = Some(counts.admitted.get_or_create(&rule.name));
         }
         Self {
             limiter,
             counts,
             rules,
-            admitted,
+            count_admitted: admitted,
         }
     }
 
     /// Counts a request that `worker` admitted under the rules at `places`.
     #[inline]
-    pub fn admitted(&self, places: impl IntoIterator<Item = usize>, worker: usize) {
+    pub fn count_admitted(&self, indices: impl IntoIterator<Item = usize>, worker: usize) {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
             outcomes.admitted.fetch_add(1, Relaxed);
         }
-        for place in places {
-            let tally = self.admitted.get(place).and_then(Option::as_ref);
+        for index in indices {
+            let tally = self.count_admitted.get(index).and_then(Option::as_ref);
             if let Some(count) = tally.and_then(|tally| tally.shard(worker)) {
                 count.fetch_add(1, Relaxed);
             }
@@ -60,11 +60,11 @@ impl RuleCounters {
     ///
     /// Returns whether this is the first known denial of the key. The caller then records its name, because the client may have
     /// used up its limit on other nodes.
-    pub fn denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
+    pub fn record_denied(&self, decision: &Decision, key: Option<KeyHash>, worker: usize) -> bool {
         if let Some(outcomes) = self.counts.outcomes.shard(worker) {
             outcomes.denied.fetch_add(1, Relaxed);
             if !decision.short.is_empty() {
-                outcomes.denied_short.fetch_add(1, Relaxed);
+                outcomes.denied_no_tokens.fetch_add(1, Relaxed);
             }
             if decision.reason == DenialReason::NoShare {
                 outcomes.denied_without_share.fetch_add(1, Relaxed);
@@ -75,7 +75,7 @@ impl RuleCounters {
         };
         let now = wall_clock();
         if let Some(rule) = self.rules.get(state.rule) {
-            self.counts.denials.denied(&rule.name, decision.reason, now);
+            self.counts.denials.record(&rule.name, decision.reason, now);
             // The denial that causes a ban creates its row. Later ones have the ban as their reason.
             if decision.created
                 && matches!(decision.reason, DenialReason::Limit | DenialReason::InFlight)
@@ -88,22 +88,22 @@ impl RuleCounters {
         key.is_some_and(|key| self.limiter.denied_keys().count(key, state, now))
     }
 
-    /// Like [`RuleCounters::denied`], for a request with at most one of `charges` for each rule.
-    pub fn denied_one_of(&self, decision: &Decision, charges: &[Charge], worker: usize) -> bool {
+    /// Like [`RuleCounters::record_denied`], for a request with at most one of `charges` for each rule.
+    pub fn record_denied_charges(&self, decision: &Decision, charges: &[Charge], worker: usize) -> bool {
         let charge = denying_window(decision)
             .and_then(|state| charges.iter().find(|charge| charge.rule == state.rule));
-        self.denied(decision, charge.map(|charge| charge.key), worker)
+        self.record_denied(decision, charge.map(|charge| charge.key), worker)
     }
 
     /// Counts a request that `rule` rejected without a decision, for example by its deny list.
-    pub fn rejected(&self, rule: &str, reason: DenialReason) {
-        self.counts.denials.denied(rule, reason, wall_clock());
+    pub fn record_rejected(&self, rule: &str, reason: DenialReason) {
+        self.counts.denials.record(rule, reason, wall_clock());
     }
 
     /// Counts a request that the shadow rule at `place` would have denied, and logs the first one in each minute.
-    pub fn shadowed(&self, place: usize) {
-        if let Some(rule) = self.rules.get(place)
-            && self.counts.denials.shadowed(&rule.name, wall_clock())
+    pub fn record_shadowed(&self, index: usize) {
+        if let Some(rule) = self.rules.get(index)
+            && self.counts.denials.record_shadowed(&rule.name, wall_clock())
         {
             weir_telemetry::log::info!(target: "weir::proxy::service::held", rule = rule.name, "shadow rule would have denied requests");
         }

@@ -8,67 +8,67 @@ use std::sync::{Arc, Mutex, PoisonError};
 const NAMES_MAX: usize = 500;
 
 /// The counters of the current names.
-pub struct Tallies<K, T> {
+pub struct ShardedMap<K, T> {
     workers: usize,
-    named: Mutex<BTreeMap<K, Arc<Tally<T>>>>,
+    by_name: Mutex<BTreeMap<K, Arc<Sharded<T>>>>,
 }
 
 /// The counters of one name, with one shard per worker.
 #[derive(Default)]
-pub struct Tally<T>(Box<[PaddedShard<T>]>);
+pub struct Sharded<T>(Box<[PaddedShard<T>]>);
 
 /// Shares no cache line with another shard.
 #[derive(Default)]
 #[repr(align(128))]
 struct PaddedShard<T>(T);
 
-impl<K: Ord + Clone + Default, T: Default> Tallies<K, T> {
+impl<K: Ord + Clone + Default, T: Default> ShardedMap<K, T> {
     /// Creates an empty set of counters for `workers`.
     #[must_use]
     pub fn new(workers: usize) -> Self {
         Self {
             workers,
-            named: Mutex::default(),
+            by_name: Mutex::default(),
         }
     }
 
     /// Returns the counters of `name`, which are the same on each call.
-    pub fn of(&self, name: &K) -> Arc<Tally<T>> {
-        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
-        let has_room = named.len() < NAMES_MAX || named.contains_key(name);
+    pub fn get_or_create(&self, name: &K) -> Arc<Sharded<T>> {
+        let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_room = by_name.len() < NAMES_MAX || by_name.contains_key(name);
         let name = if has_room { name.clone() } else { K::default() };
         Arc::clone(
-            named
+            by_name
                 .entry(name)
-                .or_insert_with(|| Arc::new(Tally::new(self.workers))),
+                .or_insert_with(|| Arc::new(Sharded::new(self.workers))),
         )
     }
 
-    /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`Tallies::of`]
+    /// Removes the names that are not current, other than the empty one, and returns their counters. Call it before [`ShardedMap::get_or_create`]
     /// for a new configuration.
-    pub fn retain(&self, is_current: impl Fn(&K) -> bool) -> Vec<Arc<Tally<T>>> {
-        let mut named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
-        let removed = named.extract_if(.., |name, _| *name != K::default() && !is_current(name));
+    pub fn retain(&self, is_current: impl Fn(&K) -> bool) -> Vec<Arc<Sharded<T>>> {
+        let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        let removed = by_name.extract_if(.., |name, _| *name != K::default() && !is_current(name));
         removed.map(|(_, tally)| tally).collect()
     }
 
     /// Passes the shards of each name to `read`, and returns the results.
     pub fn read<R>(&self, read: impl Fn(&K, &mut dyn Iterator<Item = &T>) -> R) -> Vec<R> {
-        let named = self.named.lock().unwrap_or_else(PoisonError::into_inner);
-        named
+        let by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        by_name
             .iter()
             .map(|(name, tally)| read(name, &mut tally.shards()))
             .collect()
     }
 }
 
-impl<T: Default> Tally<T> {
+impl<T: Default> Sharded<T> {
     pub(super) fn new(workers: usize) -> Self {
         Self((0..workers.max(1)).map(|_| PaddedShard::default()).collect())
     }
 }
 
-impl<T> Tally<T> {
+impl<T> Sharded<T> {
     /// Returns the shard of `worker`.
     #[must_use]
     pub fn shard(&self, worker: usize) -> Option<&T> {
@@ -90,16 +90,16 @@ mod tests {
 
     #[test]
     fn a_name_keeps_its_counters_and_too_many_share_those_without_one() {
-        let tallies: Tallies<String, AtomicU64> = Tallies::new(2);
+        let tallies: ShardedMap<String, AtomicU64> = ShardedMap::new(2);
         for name in 0..NAMES_MAX + 50 {
             tallies
-                .of(&name.to_string())
+                .get_or_create(&name.to_string())
                 .shard(name)
                 .unwrap()
                 .fetch_add(1, Relaxed);
         }
         tallies
-            .of(&"7".to_owned())
+            .get_or_create(&"7".to_owned())
             .shard(1)
             .unwrap()
             .fetch_add(1, Relaxed);

@@ -6,11 +6,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use weir_telemetry::metrics::{HistogramReading, LATENCY_BUCKETS, bucket_of, micros};
+use weir_telemetry::metrics::{HistogramSnapshot, LATENCY_BUCKETS, bucket_index, micros};
 
 /// The outcome of a wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WaitEnd {
+pub enum WaitOutcome {
     /// The request was admitted.
     Served,
     /// It was denied early, because no node has tokens left.
@@ -21,7 +21,7 @@ pub enum WaitEnd {
     ClientGone,
 }
 
-impl WaitEnd {
+impl WaitOutcome {
     /// All outcomes, in the order of their counts.
     pub const ALL: [Self; 4] = [Self::Served, Self::Exhausted, Self::TimedOut, Self::ClientGone];
 
@@ -44,41 +44,41 @@ pub trait WaitLog {
     /// A request was denied because too many were waiting.
     fn turned_away(&self);
     /// A wait for tokens ended after `time`.
-    fn ended(&self, end: WaitEnd, time: Duration);
+    fn ended(&self, end: WaitOutcome, time: Duration);
     /// A request left the queue of a rule after `time`.
-    fn left_queue(&self, _end: WaitEnd, _time: Duration) {}
+    fn left_queue(&self, _end: WaitOutcome, _time: Duration) {}
     /// Returns the counters of waits for leases.
-    fn confirmations(&self) -> &ConfirmationWaits;
+    fn confirmations(&self) -> &LeaseWaits;
 }
 
 /// The waits of one entry point.
 #[derive(Debug, Default)]
 pub struct WaitCounts {
     started: AtomicU64,
-    turned_away: AtomicU64,
-    tokens: EndedWaits,
-    queues: EndedWaits,
-    leases: ConfirmationWaits,
+    rejected: AtomicU64,
+    tokens: CompletedWaits,
+    queues: CompletedWaits,
+    leases: LeaseWaits,
 }
 
 /// Waits by outcome and by duration.
 #[derive(Debug, Default)]
-pub struct EndedWaits {
-    outcomes: [AtomicU64; WaitEnd::ALL.len()],
-    durations: Durations,
+pub struct CompletedWaits {
+    outcomes: [AtomicU64; WaitOutcome::ALL.len()],
+    durations: DurationHistogram,
 }
 
 /// Waits for a lease in gossip mode.
 #[derive(Debug, Default)]
-pub struct ConfirmationWaits {
-    durations: Durations,
+pub struct LeaseWaits {
+    durations: DurationHistogram,
     overdue: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct Durations {
+struct DurationHistogram {
     buckets: [AtomicU64; LATENCY_BUCKETS.len() + 1],
-    micros: AtomicU64,
+    sum_micros: AtomicU64,
 }
 
 impl WaitCounts {
@@ -89,21 +89,21 @@ impl WaitCounts {
 
     /// Returns the number of requests that were denied because too many were waiting.
     pub fn rejected(&self) -> u64 {
-        self.turned_away.load(Relaxed)
+        self.rejected.load(Relaxed)
     }
 
     /// Returns the waits for tokens.
-    pub fn tokens(&self) -> &EndedWaits {
+    pub fn tokens(&self) -> &CompletedWaits {
         &self.tokens
     }
 
     /// Returns the waits in the queues of rules.
-    pub fn queues(&self) -> &EndedWaits {
+    pub fn queues(&self) -> &CompletedWaits {
         &self.queues
     }
 
     /// Returns the waits for leases.
-    pub fn leases(&self) -> &ConfirmationWaits {
+    pub fn leases(&self) -> &LeaseWaits {
         &self.leases
     }
 }
@@ -114,25 +114,25 @@ impl WaitLog for WaitCounts {
     }
 
     fn turned_away(&self) {
-        self.turned_away.fetch_add(1, Relaxed);
+        self.rejected.fetch_add(1, Relaxed);
     }
 
-    fn ended(&self, end: WaitEnd, time: Duration) {
+    fn ended(&self, end: WaitOutcome, time: Duration) {
         self.tokens.add(end, time);
     }
 
-    fn left_queue(&self, end: WaitEnd, time: Duration) {
+    fn left_queue(&self, end: WaitOutcome, time: Duration) {
         self.queues.add(end, time);
     }
 
-    fn confirmations(&self) -> &ConfirmationWaits {
+    fn confirmations(&self) -> &LeaseWaits {
         &self.leases
     }
 }
 
-impl EndedWaits {
-    /// Returns the counts in the order of [`WaitEnd::ALL`].
-    pub fn outcomes(&self) -> [u64; WaitEnd::ALL.len()] {
+impl CompletedWaits {
+    /// Returns the counts in the order of [`WaitOutcome::ALL`].
+    pub fn outcomes(&self) -> [u64; WaitOutcome::ALL.len()] {
         self.outcomes.each_ref().map(|count| count.load(Relaxed))
     }
 
@@ -142,17 +142,17 @@ impl EndedWaits {
     }
 
     /// Returns the durations for a scrape.
-    pub fn histogram(&self) -> HistogramReading {
+    pub fn histogram(&self) -> HistogramSnapshot {
         self.durations.histogram()
     }
 
-    fn add(&self, end: WaitEnd, time: Duration) {
+    fn add(&self, end: WaitOutcome, time: Duration) {
         self.outcomes[end as usize].fetch_add(1, Relaxed);
         self.durations.add(time);
     }
 }
 
-impl ConfirmationWaits {
+impl LeaseWaits {
     /// Returns the count of each bucket of [`LATENCY_BUCKETS`] and of longer waits, and the sum in microseconds.
     pub fn times(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
         self.durations.read()
@@ -165,34 +165,34 @@ impl ConfirmationWaits {
 
     /// Returns the durations for a scrape.
     #[doc(hidden)]
-    pub fn histogram(&self) -> HistogramReading {
+    pub fn histogram(&self) -> HistogramSnapshot {
         self.durations.histogram()
     }
 
-    pub(crate) fn ended(&self, time: Duration) {
+    pub(crate) fn record(&self, time: Duration) {
         self.durations.add(time);
     }
 
-    pub(crate) fn timed_out(&self) {
+    pub(crate) fn record_timeout(&self) {
         self.overdue.fetch_add(1, Relaxed);
     }
 }
 
-impl Durations {
+impl DurationHistogram {
     fn add(&self, time: Duration) {
-        self.buckets[bucket_of(time)].fetch_add(1, Relaxed);
-        self.micros.fetch_add(micros(time), Relaxed);
+        self.buckets[bucket_index(time)].fetch_add(1, Relaxed);
+        self.sum_micros.fetch_add(micros(time), Relaxed);
     }
 
     fn read(&self) -> ([u64; LATENCY_BUCKETS.len() + 1], u64) {
         (
             self.buckets.each_ref().map(|count| count.load(Relaxed)),
-            self.micros.load(Relaxed),
+            self.sum_micros.load(Relaxed),
         )
     }
 
-    fn histogram(&self) -> HistogramReading {
-        let (counts, micros) = self.read();
-        HistogramReading::new(counts, micros)
+    fn histogram(&self) -> HistogramSnapshot {
+        let (counts, sum_micros) = self.read();
+        HistogramSnapshot::new(counts, sum_micros)
     }
 }

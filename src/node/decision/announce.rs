@@ -4,13 +4,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::decide::Due;
+use weir_core::decide::SyncAction;
 
 /// Completes once all due counts have been handed to the network.
-pub type Announced = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type FlushFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// Wakes replication, to send due counts or to request tokens and leases. It is called on the request's thread, and must not block.
-pub type OnDue = Arc<dyn Fn() -> Announced + Send + Sync>;
+pub type GossipWaker = Arc<dyn Fn() -> FlushFuture + Send + Sync>;
 
 /// The longest that a response waits for its count to be sent: many turns of the gossip thread, and too short for a client to notice.
 pub const ANNOUNCE_MAX: Duration = Duration::from_millis(5);
@@ -18,18 +18,18 @@ pub const ANNOUNCE_MAX: Duration = Duration::from_millis(5);
 /// A count that is being sent. If the response waits for it, the client's next request finds the count on any node.
 ///
 /// The count is sent even if this is dropped or its wait times out.
-pub struct Announcement(Announced);
+pub struct Announcement(FlushFuture);
 
 impl Announcement {
     #[inline]
-    pub(super) fn start(due: Due, on_due: &OnDue) -> Option<Self> {
-        match due {
-            Due::No => None,
-            Due::Wake => {
-                drop(on_due());
+    pub(super) fn start(action: SyncAction, wake: &GossipWaker) -> Option<Self> {
+        match action {
+            SyncAction::No => None,
+            SyncAction::Wake => {
+                drop(wake());
                 None
             }
-            Due::Await => Some(Self(on_due())),
+            SyncAction::Await => Some(Self(wake())),
         }
     }
 

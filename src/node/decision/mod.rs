@@ -19,15 +19,15 @@ use std::time::Duration;
 
 use weir_config::{BoundedConfig, Config};
 use weir_core::UnixMillis;
-use weir_core::decide::{Admission, Charge, Decision, Due, Limiter};
+use weir_core::decide::{Admission, Charge, Decision, SyncAction, Limiter};
 use weir_telemetry::clock::wall_clock;
 
 use crate::counts::DecisionCounts;
 use crate::counts::rules::RuleCounters;
-use announce::OnDue;
+use announce::GossipWaker;
 use pause::resync_after_pause;
 use slots::Slots;
-use wait::Rights;
+use wait::AdmissionDriver;
 
 pub use self::announce::Announcement;
 
@@ -35,32 +35,32 @@ pub use self::announce::Announcement;
 #[derive(Clone)]
 pub struct Decider {
     limiter: Arc<Limiter>,
-    on_due: OnDue,
+    gossip_waker: GossipWaker,
     bounded: BoundedConfig,
     lease_wait: Duration,
     counts: Arc<DecisionCounts>,
 }
 
 /// The result of deciding a request without waiting.
-pub enum Attempt {
+pub enum AttemptResult {
     /// The decision is final.
     Decided(Decision),
     /// [`Decider::finish`] must continue.
-    Pending(Pending),
+    Pending(PendingDecision),
 }
 
 /// A request that has to wait. Nothing has been counted for it.
-pub struct Pending(Stage);
+pub struct PendingDecision(PendingStage);
 
 #[expect(
     clippy::large_enum_variant,
     reason = "a box would cost the common case an allocation"
 )]
-enum Stage {
+enum PendingStage {
     Paused,
     /// The first decision is not final.
     Undecided(Decision),
-    /// [`Decider::advance`] has begun the wait.
+    /// [`Decider::try_finish`] has begun the wait.
     Waiting(Box<Admission>),
 }
 
@@ -69,24 +69,24 @@ enum Stage {
 pub struct WaitBudget {
     resync: Duration,
     lease: Duration,
-    has_queues: bool,
+    allows_queues: bool,
 }
 
 impl WaitBudget {
     /// For a request whose client waits as long as needed.
-    pub const FULL: Self = Self {
+    pub const UNLIMITED: Self = Self {
         resync: Duration::MAX,
         lease: Duration::MAX,
-        has_queues: true,
+        allows_queues: true,
     };
 
     /// For a caller with a short timeout. It waits up to `resync` after a pause and up to `lease` for a lease, and in no queue.
     #[must_use]
-    pub const fn brief(resync: Duration, lease: Duration) -> Self {
+    pub const fn short(resync: Duration, lease: Duration) -> Self {
         Self {
             resync,
             lease,
-            has_queues: false,
+            allows_queues: false,
         }
     }
 }
@@ -94,10 +94,10 @@ impl WaitBudget {
 impl Decider {
     /// Creates a decider that wakes replication with `on_due`, and records waits in `counts`.
     #[must_use]
-    pub fn new(config: &Config, limiter: Arc<Limiter>, on_due: OnDue, counts: Arc<DecisionCounts>) -> Self {
+    pub fn new(config: &Config, limiter: Arc<Limiter>, wake_gossip: GossipWaker, counts: Arc<DecisionCounts>) -> Self {
         Self {
             limiter,
-            on_due,
+            gossip_waker: wake_gossip,
             bounded: config.bounded.clone(),
             lease_wait: config.sync.confirmation_wait,
             counts,
@@ -107,15 +107,15 @@ impl Decider {
     /// Decides `charges` if that needs no wait.
     #[inline]
     #[must_use]
-    pub fn attempt(&self, charges: &[Charge], now: UnixMillis) -> Attempt {
+    pub fn attempt(&self, charges: &[Charge], now: UnixMillis) -> AttemptResult {
         if !self.limiter.is_in_touch(now) {
-            return Attempt::Pending(Pending(Stage::Paused));
+            return AttemptResult::Pending(PendingDecision(PendingStage::Paused));
         }
         let decision = self.check(charges, now);
         if decision.short.is_empty() {
-            Attempt::Decided(decision)
+            AttemptResult::Decided(decision)
         } else {
-            Attempt::Pending(Pending(Stage::Undecided(decision)))
+            AttemptResult::Pending(PendingDecision(PendingStage::Undecided(decision)))
         }
     }
 
@@ -133,23 +133,23 @@ impl Decider {
     /// allocation and the timer of [`Decider::finish`].
     ///
     /// # Errors
-    /// The request has to wait, within [`WaitBudget::FULL`].
+    /// The request has to wait, within [`WaitBudget::UNLIMITED`].
     #[inline]
     #[expect(clippy::result_large_err, reason = "no larger than the decision")]
-    pub fn advance(
+    pub fn try_finish(
         &self,
         charges: &[Charge],
-        pending: Pending,
+        pending: PendingDecision,
         now: UnixMillis,
-    ) -> Result<(Decision, Slots), Pending> {
-        let Stage::Undecided(decision) = pending.0 else {
+    ) -> Result<(Decision, Slots), PendingDecision> {
+        let PendingStage::Undecided(decision) = pending.0 else {
             return Err(pending);
         };
-        let rights = self.rights(WaitBudget::FULL);
-        let mut admission = rights.admission(decision);
-        match rights.begin(self.counts.waits(), charges, &mut admission, now) {
+        let driver = self.driver(WaitBudget::UNLIMITED);
+        let mut admission = driver.admission(decision);
+        match driver.poll_once(self.counts.waits(), charges, &mut admission, now) {
             Some(slots) => Ok((admission.into_decision(), slots)),
-            None => Err(Pending(Stage::Waiting(Box::new(admission)))),
+            None => Err(PendingDecision(PendingStage::Waiting(Box::new(admission)))),
         }
     }
 
@@ -159,18 +159,18 @@ impl Decider {
     pub async fn finish(
         &self,
         charges: &[Charge],
-        pending: Pending,
+        pending: PendingDecision,
         budget: WaitBudget,
     ) -> (Decision, Slots) {
         let decision = match pending.0 {
-            Stage::Undecided(decision) => decision,
-            Stage::Paused => {
+            PendingStage::Undecided(decision) => decision,
+            PendingStage::Paused => {
                 self.resync(charges.iter().copied(), budget).await;
                 self.check(charges, wall_clock())
             }
-            Stage::Waiting(admission) => {
+            PendingStage::Waiting(admission) => {
                 return self
-                    .rights(budget)
+                    .driver(budget)
                     .drive(self.counts.waits(), charges, *admission)
                     .await;
             }
@@ -178,10 +178,10 @@ impl Decider {
         if decision.short.is_empty() {
             return (decision, Slots::default());
         }
-        let (rights, log) = (self.rights(budget), self.counts.waits());
-        match budget.has_queues {
-            true => rights.admit(log, charges, decision).await,
-            false => (rights.wait(log, charges, decision).await, Slots::default()),
+        let (driver, log) = (self.driver(budget), self.counts.waits());
+        match budget.allows_queues {
+            true => driver.admit(log, charges, decision).await,
+            false => (driver.wait(log, charges, decision).await, Slots::default()),
         }
     }
 
@@ -194,8 +194,8 @@ impl Decider {
         budget: WaitBudget,
     ) -> Decision {
         let mut decision = match self.attempt(charges, now) {
-            Attempt::Decided(decision) => decision,
-            Attempt::Pending(pending) => Box::pin(self.finish(charges, pending, budget)).await.0,
+            AttemptResult::Decided(decision) => decision,
+            AttemptResult::Pending(pending) => Box::pin(self.finish(charges, pending, budget)).await.0,
         };
         self.omit_concurrency(&mut decision);
         self.limiter.settle_in_full(charges, &mut decision, now);
@@ -211,7 +211,7 @@ impl Decider {
     pub async fn resync(&self, charges: impl Iterator<Item = Charge>, budget: WaitBudget) {
         if !budget.resync.is_zero() && !self.limiter.is_in_touch(wall_clock()) {
             let charges: Vec<_> = charges.collect();
-            let resynced = resync_after_pause(&self.limiter, &self.on_due, &charges);
+            let resynced = resync_after_pause(&self.limiter, &self.gossip_waker, &charges);
             let _ = Box::pin(tokio::time::timeout(budget.resync, resynced)).await;
         }
     }
@@ -219,8 +219,8 @@ impl Decider {
     /// Wakes replication if a count is `due`. Returns an announcement if the response has to wait for it.
     #[inline]
     #[must_use]
-    pub fn announce(&self, due: Due) -> Option<Announcement> {
-        Announcement::start(due, &self.on_due)
+    pub fn announce(&self, action: SyncAction) -> Option<Announcement> {
+        Announcement::start(action, &self.gossip_waker)
     }
 
     /// Returns the counters of the limiter's current rules. An entry point calls this again after each reload.
@@ -239,14 +239,14 @@ impl Decider {
     /// Returns the function that wakes replication.
     #[inline]
     #[must_use]
-    pub fn on_due(&self) -> &OnDue {
-        &self.on_due
+    pub fn gossip_waker(&self) -> &GossipWaker {
+        &self.gossip_waker
     }
 
-    fn rights(&self, budget: WaitBudget) -> Rights<'_> {
-        Rights {
+    fn driver(&self, budget: WaitBudget) -> AdmissionDriver<'_> {
+        AdmissionDriver {
             limiter: &self.limiter,
-            on_due: &self.on_due,
+            on_due: &self.gossip_waker,
             patience: self.bounded.wait_at(self.limiter.counters().round_trip()),
             confirmation_patience: self.lease_wait.min(budget.lease),
         }
@@ -261,7 +261,7 @@ impl Decider {
 
 #[cfg(test)]
 mod tests {
-    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
     use super::*;
 
@@ -277,7 +277,7 @@ mod tests {
         for (limits, has_short_path) in cases {
             let [short, full] = [(); 2].map(|()| {
                 let rule = Rule::new("r", limits.iter().map(|limit| limit.parse().unwrap()));
-                Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1024)
+                Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024)
             });
             let (mut now, mut taken, mut denied) = (UnixMillis(1_800_000_000_000), 0, 0);
             for step in 0..500_u32 {

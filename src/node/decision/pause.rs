@@ -5,7 +5,7 @@ use std::time::Duration;
 use weir_core::decide::{Charge, Limiter};
 use weir_telemetry::clock::wall_clock;
 
-use super::announce::OnDue;
+use super::announce::GossipWaker;
 
 /// The longest wait. Replication itself gives up sooner.
 const RESYNC_MAX: Duration = Duration::from_secs(4);
@@ -16,7 +16,7 @@ const RESYNC_MAX: Duration = Duration::from_secs(4);
 #[cold]
 pub async fn resync_after_pause<'c>(
     limiter: &Limiter,
-    on_due: &OnDue,
+    wake: &GossipWaker,
     charges: impl IntoIterator<Item = &'c Charge>,
 ) {
     if !limiter.relies_on_peers(charges, wall_clock()) {
@@ -24,7 +24,7 @@ pub async fn resync_after_pause<'c>(
     }
     let resynced = async {
         while !limiter.is_in_touch(wall_clock()) {
-            on_due().await;
+            wake().await;
             tokio::task::yield_now().await;
         }
     };
@@ -37,7 +37,7 @@ mod tests {
 
     use weir_core::gossip::{Replication, ReplicationConfig};
     use weir_core::replica::{Generation, ReplicaId};
-    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
     use super::*;
 
@@ -51,7 +51,7 @@ mod tests {
             mode: Some(mode),
             ..Rule::new(mode.to_string(), ["5/year".parse().unwrap()])
         });
-        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, Significance::default(), 64);
+        let limiter = Limiter::new(rules.into(), SyncMode::Gossip, SendThresholds::default(), 64);
         let counters = Arc::clone(limiter.counters());
         let mut core = Replication::new(replica("a"), counters, ReplicationConfig::default(), 1);
         let past = weir_core::Now {
@@ -65,7 +65,7 @@ mod tests {
         // When woken, replication finds that the peer is gone.
         let core = Arc::new(Mutex::new(core));
         let asked = Arc::new(Mutex::new(0));
-        let on_due: OnDue = {
+        let wake: GossipWaker = {
             let (core, asked) = (Arc::clone(&core), Arc::clone(&asked));
             Arc::new(move || {
                 *asked.lock().unwrap() += 1;
@@ -80,9 +80,9 @@ mod tests {
             key: KeyHash(7),
             hits: Hits::ONE,
         };
-        resync_after_pause(&limiter, &on_due, &[charge(0), charge(2)]).await;
+        resync_after_pause(&limiter, &wake, &[charge(0), charge(2)]).await;
         assert_eq!(*asked.lock().unwrap(), 0);
-        resync_after_pause(&limiter, &on_due, &[charge(0), charge(1)]).await;
+        resync_after_pause(&limiter, &wake, &[charge(0), charge(1)]).await;
         assert_eq!(*asked.lock().unwrap(), 1);
         assert!(limiter.is_in_touch(wall_clock()));
     }

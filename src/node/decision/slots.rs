@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use weir_core::lease::Permit;
 
-use super::announce::OnDue;
+use super::announce::GossipWaker;
 
 /// The concurrency slots of a request. Dropping them releases them, and notifies the nodes that wait for one.
 #[derive(Default)]
-pub struct Slots(Option<Box<(Permit, OnDue)>>);
+pub struct Slots(Option<Box<(Permit, GossipWaker)>>);
 
 impl Slots {
     /// Adds the slots of `permit`.
-    pub fn add(&mut self, permit: Permit, on_due: &OnDue) {
+    pub fn add(&mut self, permit: Permit, wake: &GossipWaker) {
         match &mut self.0 {
             Some(held) => held.0.merge(permit),
             None if permit.is_empty() => {}
-            None => self.0 = Some(Box::new((permit, Arc::clone(on_due)))),
+            None => self.0 = Some(Box::new((permit, Arc::clone(wake)))),
         }
     }
 }

@@ -16,24 +16,24 @@ use weir_core::decide::{Admission, AdmissionEnd, Charge, Decision, Limiter, Outc
 use weir_core::{Now, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 
-use super::announce::OnDue;
+use super::announce::GossipWaker;
 use super::slots::Slots;
-use crate::counts::waits::{WaitEnd, WaitLog};
+use crate::counts::waits::{WaitOutcome, WaitLog};
 
 /// The source of tokens and leases: this node's limiter, and the peers that replication asks.
 #[derive(Clone, Copy)]
-pub struct Rights<'a> {
+pub struct AdmissionDriver<'a> {
     /// This node's limiter.
     pub limiter: &'a Limiter,
     /// Wakes replication.
-    pub on_due: &'a OnDue,
+    pub on_due: &'a GossipWaker,
     /// The longest wait for tokens; zero disables it.
     pub patience: Duration,
     /// The longest wait for a lease.
     pub confirmation_patience: Duration,
 }
 
-impl Rights<'_> {
+impl AdmissionDriver<'_> {
     /// Drives the [`Admission`] of a request that `denied` lists as short of a lease or of tokens, and returns the final
     /// decision. The request uses no queue and keeps no concurrency slot.
     pub async fn wait<L: WaitLog + ?Sized>(self, log: &L, charges: &[Charge], denied: Decision) -> Decision {
@@ -41,7 +41,7 @@ impl Rights<'_> {
         self.drive(log, charges, Admission::new(denied, limits)).await.0
     }
 
-    /// Like [`Rights::wait`], but the request also waits in the queues of its rules, and holds its concurrency slots.
+    /// Like [`AdmissionDriver::wait`], but the request also waits in the queues of its rules, and holds its concurrency slots.
     pub async fn admit<L: WaitLog + ?Sized>(
         self,
         log: &L,
@@ -57,8 +57,8 @@ impl Rights<'_> {
         Admission::new(denied, limits)
     }
 
-    /// Polls a new `admission` once, without a timer. Returns its slots if it has ended; otherwise [`Rights::drive`] continues it.
-    pub(super) fn begin<L: WaitLog + ?Sized>(
+    /// Polls a new `admission` once, without a timer. Returns its slots if it has ended; otherwise [`AdmissionDriver::drive`] continues it.
+    pub(super) fn poll_once<L: WaitLog + ?Sized>(
         self,
         log: &L,
         charges: &[Charge],
@@ -70,7 +70,7 @@ impl Rights<'_> {
             wall,
         };
         match self.poll(charges, admission, now, &mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(end) => Some(self.end(log, admission, end)),
+            Poll::Ready(end) => Some(self.finish(log, admission, end)),
             Poll::Pending => None,
         }
     }
@@ -82,12 +82,12 @@ impl Rights<'_> {
         mut admission: Admission,
     ) -> (Decision, Slots) {
         let started = tokio::time::Instant::now();
-        let mut record = WaitRecord {
+        let mut record = WaitRecorder {
             log,
             started: Instant::now(),
-            for_lease: false,
-            for_tokens: None,
-            in_queue: None,
+            is_lease_wait: false,
+            token_outcome: None,
+            queue_outcome: None,
         };
         let mut timer = pin!(tokio::time::sleep_until(started));
         let end = poll_fn(|context| {
@@ -108,9 +108,9 @@ impl Rights<'_> {
             }
         })
         .await;
-        let slots = self.end(log, &mut admission, end);
+        let slots = self.finish(log, &mut admission, end);
         let decision = admission.into_decision();
-        record.end(end, decision.outcome);
+        record.finish(end, decision.outcome);
         (decision, slots)
     }
 
@@ -129,9 +129,9 @@ impl Rights<'_> {
         progress
     }
 
-    fn end<L: WaitLog + ?Sized>(self, log: &L, admission: &mut Admission, end: AdmissionEnd) -> Slots {
+    fn finish<L: WaitLog + ?Sized>(self, log: &L, admission: &mut Admission, end: AdmissionEnd) -> Slots {
         if admission.is_unleased() {
-            log.confirmations().timed_out();
+            log.confirmations().record_timeout();
         }
         if end == AdmissionEnd::QueueFull {
             log.turned_away();
@@ -143,52 +143,52 @@ impl Rights<'_> {
 }
 
 /// Records a wait when it ends, also if the client disconnects.
-struct WaitRecord<'l, L: WaitLog + ?Sized> {
+struct WaitRecorder<'l, L: WaitLog + ?Sized> {
     log: &'l L,
     started: Instant,
-    for_lease: bool,
+    is_lease_wait: bool,
     /// The outcome so far, once the request has waited for tokens.
-    for_tokens: Option<WaitEnd>,
+    token_outcome: Option<WaitOutcome>,
     /// The same for the queue of a rule.
-    in_queue: Option<WaitEnd>,
+    queue_outcome: Option<WaitOutcome>,
 }
 
-impl<L: WaitLog + ?Sized> WaitRecord<'_, L> {
+impl<L: WaitLog + ?Sized> WaitRecorder<'_, L> {
     fn observe(&mut self, admission: &Admission) {
         // Time in a queue is not a network delay.
-        self.for_lease = admission.has_waited_for_lease() && !admission.has_queued();
+        self.is_lease_wait = admission.has_waited_for_lease() && !admission.has_queued();
         if admission.has_queued() {
-            self.in_queue.get_or_insert(WaitEnd::ClientGone);
+            self.queue_outcome.get_or_insert(WaitOutcome::ClientGone);
         }
-        if admission.has_waited_for_tokens() && self.for_tokens.is_none() {
+        if admission.has_waited_for_tokens() && self.token_outcome.is_none() {
             self.log.began();
-            self.for_tokens = Some(WaitEnd::ClientGone);
+            self.token_outcome = Some(WaitOutcome::ClientGone);
         }
     }
 
-    fn end(mut self, end: AdmissionEnd, outcome: Outcome) {
-        self.in_queue = self.in_queue.map(|_| match outcome {
-            Outcome::Admitted => WaitEnd::Served,
-            Outcome::Denied { .. } => WaitEnd::TimedOut,
+    fn finish(mut self, end: AdmissionEnd, outcome: Outcome) {
+        self.queue_outcome = self.queue_outcome.map(|_| match outcome {
+            Outcome::Admitted => WaitOutcome::Served,
+            Outcome::Denied { .. } => WaitOutcome::TimedOut,
         });
-        self.for_tokens = self.for_tokens.map(|_| match (outcome, end) {
-            (Outcome::Admitted, _) => WaitEnd::Served,
-            (_, AdmissionEnd::TimedOut) => WaitEnd::TimedOut,
-            _ => WaitEnd::Exhausted,
+        self.token_outcome = self.token_outcome.map(|_| match (outcome, end) {
+            (Outcome::Admitted, _) => WaitOutcome::Served,
+            (_, AdmissionEnd::TimedOut) => WaitOutcome::TimedOut,
+            _ => WaitOutcome::Exhausted,
         });
     }
 }
 
-impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
+impl<L: WaitLog + ?Sized> Drop for WaitRecorder<'_, L> {
     fn drop(&mut self) {
         let time = self.started.elapsed();
-        if self.for_lease {
-            self.log.confirmations().ended(time);
+        if self.is_lease_wait {
+            self.log.confirmations().record(time);
         }
-        if let Some(end) = self.for_tokens {
+        if let Some(end) = self.token_outcome {
             self.log.ended(end, time);
         }
-        if let Some(end) = self.in_queue {
+        if let Some(end) = self.queue_outcome {
             self.log.left_queue(end, time);
         }
     }
@@ -198,8 +198,8 @@ impl<L: WaitLog + ?Sized> Drop for WaitRecord<'_, L> {
 mod tests {
     use std::sync::Arc;
 
-    use weir_core::table::{RowRef, Short};
-    use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+    use weir_core::table::{RowRef, Shortfall};
+    use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
     use super::*;
     use crate::counts::waits::WaitCounts;
@@ -208,9 +208,9 @@ mod tests {
     async fn a_request_that_moves_on_to_other_tokens_keeps_waiting_in_a_full_room() {
         // Windows that no test outlasts.
         let rules = ["a", "b"].map(|name| Rule::new(name, ["5/year".parse().unwrap()]));
-        let limiter = Limiter::new(rules.into(), SyncMode::Bounded, Significance::default(), 64);
-        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
-        let rights = Rights {
+        let limiter = Limiter::new(rules.into(), SyncMode::Bounded, SendThresholds::default(), 64);
+        let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
+        let rights = AdmissionDriver {
             limiter: &limiter,
             on_due: &on_due,
             patience: Duration::from_secs(600),
@@ -229,7 +229,7 @@ mod tests {
         let grant = async {
             // The request has its place, and others take all that are left.
             let room = limiter.waiting();
-            let others = (1_000..).map(|slot| Short {
+            let others = (1_000..).map(|slot| Shortfall {
                 row: RowRef { slot, epoch: 1 },
                 hits: 1,
             });

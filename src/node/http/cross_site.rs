@@ -8,7 +8,7 @@
 //! - `Host` is the name in the page's URL. A page can have its own name lead here (DNS rebinding), and is then no stranger to
 //!   the browser; but it is a name that is none of this machine.
 //!
-//! Proxies that ask about a request of a browser (nginx's `auth_request`) may pass on its header fields: see `relayed`.
+//! Proxies that ask about a request of a browser (nginx's `auth_request`) may pass on its header fields: see `is_proxied`.
 
 use std::net::IpAddr;
 
@@ -18,7 +18,7 @@ use http::{HeaderMap, Version};
 
 /// Whether a browser says that a page of another site, or of another port, made the request.
 #[must_use]
-pub fn is_from_page(headers: &HeaderMap) -> bool {
+pub fn is_cross_origin(headers: &HeaderMap) -> bool {
     let site = headers.get("sec-fetch-site").map(|value| value.as_bytes());
     headers.contains_key(ORIGIN) || matches!(site, Some(b"cross-site" | b"same-site"))
 }
@@ -26,7 +26,7 @@ pub fn is_from_page(headers: &HeaderMap) -> bool {
 /// Whether the page came from the very port that the request goes to. A page whose own name leads here says so as well: who
 /// relies on this has to look at the host, too.
 #[must_use]
-pub fn is_from_own_page(headers: &HeaderMap) -> bool {
+pub fn is_same_origin(headers: &HeaderMap) -> bool {
     let site = headers.get("sec-fetch-site").map(|value| value.as_bytes());
     let origin = headers.get(ORIGIN).map(|value| value.as_bytes());
     let host = headers.get(HOST).map(|value| value.as_bytes());
@@ -46,51 +46,51 @@ pub fn is_followed_link(headers: &HeaderMap) -> bool {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum HostKind {
     /// An address, `localhost`, or none.
-    Machine,
+    Address,
     /// A name of a hosts file, of containers, or of an `upstream` of nginx, which has no port.
-    Local { has_port: bool },
+    SingleLabel { has_port: bool },
     /// Whoever owns the domain says where it leads.
     Domain,
 }
 
 fn host_kind(headers: &HeaderMap) -> HostKind {
     let Some(host) = headers.get(HOST) else {
-        return HostKind::Machine;
+        return HostKind::Address;
     };
     let Some(authority) = host.to_str().ok().and_then(|host| host.parse::<Authority>().ok()) else {
         return HostKind::Domain;
     };
     let host = authority.host().trim_start_matches('[').trim_end_matches(']');
     if host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok() {
-        HostKind::Machine
+        HostKind::Address
     } else if host.contains('.') {
         HostKind::Domain
     } else {
         let has_port = authority.port().is_some();
-        HostKind::Local { has_port }
+        HostKind::SingleLabel { has_port }
     }
 }
 
 /// Whether the request was meant for a port on loopback: it names an address or `localhost`, or nothing.
 #[must_use]
-pub fn names_loopback(headers: &HeaderMap) -> bool {
-    host_kind(headers) == HostKind::Machine
+pub fn has_loopback_host(headers: &HeaderMap) -> bool {
+    host_kind(headers) == HostKind::Address
 }
 
 /// Whether the request came through a proxy which passes on what a browser sent. Pages cannot have a browser send these
 /// fields without its asking first, nor speak HTTP/1.0, as nginx does; and a browser names the port that it connects to,
 /// where nginx names its `upstream`.
-fn relayed(version: Version, headers: &HeaderMap) -> bool {
-    let told = [
+fn is_proxied(version: Version, headers: &HeaderMap) -> bool {
+    let proxy_headers = [
         VIA.as_str(),
         FORWARDED.as_str(),
         "x-forwarded-for",
         "x-real-ip",
         "x-weir-key",
     ];
-    told.iter().any(|name| headers.contains_key(*name))
+    proxy_headers.iter().any(|name| headers.contains_key(*name))
         || version == Version::HTTP_10
-        || host_kind(headers) == HostKind::Local { has_port: false }
+        || host_kind(headers) == HostKind::SingleLabel { has_port: false }
 }
 
 /// Whether the request comes from a browser that connected by itself. Proxies drop or replace `Connection` (RFC 9110 §7.6.1).
@@ -116,7 +116,7 @@ pub fn may_be_from_page(version: Version, headers: &HeaderMap, on_loopback: bool
         return true;
     }
     let is_rebound = on_loopback && host_kind(headers) == HostKind::Domain;
-    (is_rebound || is_from_page(headers)) && !relayed(version, headers)
+    (is_rebound || is_cross_origin(headers)) && !is_proxied(version, headers)
 }
 
 #[cfg(test)]

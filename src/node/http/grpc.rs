@@ -35,12 +35,12 @@ pub fn is_grpc(headers: &HeaderMap) -> bool {
 }
 
 /// Makes `response` say what HTTP says by `status`, and `message`.
-pub fn tell<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
+pub fn set_error<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
     *response.status_mut() = StatusCode::OK;
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
-    headers.insert(GRPC_STATUS, HeaderValue::from(code_of(status)));
-    let message = HeaderValue::from_str(&encoded(message)).expect("what is encoded is visible ASCII");
+    headers.insert(GRPC_STATUS, HeaderValue::from(grpc_code(status)));
+    let message = HeaderValue::from_str(&percent_encode(message)).expect("what is encoded is visible ASCII");
     headers.insert(GRPC_MESSAGE, message);
 }
 
@@ -48,7 +48,7 @@ pub fn tell<B>(response: &mut Response<B>, status: StatusCode, message: &str) {
 /// but for what a gateway knows better. A limit that is used up is RESOURCE_EXHAUSTED, which clients do not
 /// retry at once as they do UNAVAILABLE; too large a message is that too, as gRPC servers have it; and no
 /// answer in time is DEADLINE_EXCEEDED.
-fn code_of(status: StatusCode) -> u16 {
+fn grpc_code(status: StatusCode) -> u16 {
     match status.as_u16() {
         400 => INTERNAL,
         401 => UNAUTHENTICATED,
@@ -62,7 +62,7 @@ fn code_of(status: StatusCode) -> u16 {
 }
 
 /// `message` with all but visible ASCII and spaces percent-encoded, and the percent sign ("Percent-Encoded").
-fn encoded(message: &str) -> String {
+fn percent_encode(message: &str) -> String {
     let mut text = String::with_capacity(message.len());
     for byte in message.bytes() {
         match byte {
@@ -105,7 +105,7 @@ mod tests {
     #[test]
     fn a_message_is_encoded_byte_by_byte() {
         assert_eq!(
-            encoded("a b~ 100% \u{e9}\r\n\u{7f}"),
+            percent_encode("a b~ 100% \u{e9}\r\n\u{7f}"),
             "a b~ 100%25 %C3%A9%0D%0A%7F"
         );
     }

@@ -10,7 +10,7 @@ const PURGE_WAIT: Duration = Duration::from_millis(250);
 /// Frees `value` on a new thread, and then lets the allocator return all free memory to the system.
 ///
 /// mimalloc has no timer: it purges when a thread releases a page or exits after the delay, which an idle node does not do.
-pub fn release(value: impl Send + 'static) {
+pub fn drop_in_background(value: impl Send + 'static) {
     // Without a thread it is freed here, as the closure is dropped.
     let _ = std::thread::Builder::new()
         .name("weir-free".to_owned())
@@ -25,41 +25,41 @@ pub fn release(value: impl Send + 'static) {
 /// Shares a value as an [`Arc`] does. It is freed on a thread of its own: whoever lets go of it last may have others to
 /// serve.
 #[derive(Debug)]
-pub struct Heavy<T: Send + Sync + 'static> {
+pub struct DeferredArc<T: Send + Sync + 'static> {
     value: Arc<T>,
     /// Fields are dropped in their order. So whoever lets go of this has let go of `value` before, and the last reference
     /// to that is the one in here.
-    last: Arc<Last<T>>,
+    guard: Arc<DropGuard<T>>,
 }
 
 #[derive(Debug)]
-struct Last<T: Send + Sync + 'static>(Option<Arc<T>>);
+struct DropGuard<T: Send + Sync + 'static>(Option<Arc<T>>);
 
-impl<T: Send + Sync> From<Arc<T>> for Heavy<T> {
+impl<T: Send + Sync> From<Arc<T>> for DeferredArc<T> {
     fn from(value: Arc<T>) -> Self {
         Self {
-            last: Arc::new(Last(Some(Arc::clone(&value)))),
+            guard: Arc::new(DropGuard(Some(Arc::clone(&value)))),
             value,
         }
     }
 }
 
-impl<T: Send + Sync> From<T> for Heavy<T> {
+impl<T: Send + Sync> From<T> for DeferredArc<T> {
     fn from(value: T) -> Self {
         Arc::new(value).into()
     }
 }
 
-impl<T: Send + Sync> Clone for Heavy<T> {
+impl<T: Send + Sync> Clone for DeferredArc<T> {
     fn clone(&self) -> Self {
         Self {
             value: Arc::clone(&self.value),
-            last: Arc::clone(&self.last),
+            guard: Arc::clone(&self.guard),
         }
     }
 }
 
-impl<T: Send + Sync> Deref for Heavy<T> {
+impl<T: Send + Sync> Deref for DeferredArc<T> {
     type Target = T;
 
     fn deref(&self) -> &T {
@@ -67,9 +67,9 @@ impl<T: Send + Sync> Deref for Heavy<T> {
     }
 }
 
-impl<T: Send + Sync> Drop for Last<T> {
+impl<T: Send + Sync> Drop for DropGuard<T> {
     fn drop(&mut self) {
-        release(self.0.take());
+        drop_in_background(self.0.take());
     }
 }
 
@@ -81,9 +81,9 @@ mod tests {
     use super::*;
 
     /// Tells which thread frees it.
-    struct Telling(Sender<ThreadId>);
+    struct DropReporter(Sender<ThreadId>);
 
-    impl Drop for Telling {
+    impl Drop for DropReporter {
         fn drop(&mut self) {
             self.0.send(thread::current().id()).unwrap();
         }
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn whoever_lets_go_last_does_not_free_it() {
         let (freeing, freed) = channel();
-        let first = Heavy::from(Telling(freeing));
+        let first = DeferredArc::from(DropReporter(freeing));
         let second = first.clone();
         drop(first);
         assert!(freed.try_recv().is_err(), "somebody has it still");

@@ -8,9 +8,9 @@ use std::path::Path;
 const LIMIT_PERCENT: u64 = 85;
 
 /// The process's `status` file (proc(5)), kept open so that it is readable when file descriptors run out.
-pub struct Usage(Option<File>);
+pub struct MemoryUsage(Option<File>);
 
-impl Usage {
+impl MemoryUsage {
     /// Opens the file.
     #[must_use]
     pub fn open() -> Self {
@@ -29,14 +29,14 @@ impl Usage {
 /// Returns the memory budget without `proxy.memory_bytes_max`; `u64::MAX` if the system reports no limit.
 #[must_use]
 pub fn default_budget_bytes() -> u64 {
-    limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT)
+    memory_limit(Path::new("/")).map_or(u64::MAX, |limit| limit / 100 * LIMIT_PERCENT)
 }
 
 /// The lowest of the machine's memory and the limits of the process's cgroup and its ancestors. `root` is `/`.
-fn limit(root: &Path) -> Option<u64> {
+fn memory_limit(root: &Path) -> Option<u64> {
     let cgroups = read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let limits = cgroups.lines().filter_map(|line| cgroup_limit(root, line));
-    limits.chain(physical(root)).min()
+    limits.chain(physical_bytes(root)).min()
 }
 
 /// `line` is `ID:CONTROLLERS:PATH` (cgroups(7)). In a container, the mount may start at any ancestor of the path.
@@ -54,7 +54,7 @@ fn cgroup_limit(root: &Path, line: &str) -> Option<u64> {
     limits.filter_map(|limit| limit.trim().parse().ok()).min()
 }
 
-fn physical(root: &Path) -> Option<u64> {
+fn physical_bytes(root: &Path) -> Option<u64> {
     field_bytes(&read_to_string(root.join("proc/meminfo")).ok()?, "MemTotal:")
 }
 
@@ -80,7 +80,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, text).unwrap();
         }
-        limit(root.path())
+        memory_limit(root.path())
     }
 
     #[test]
@@ -105,12 +105,12 @@ mod tests {
             limit_of(version_1, &[(file, "9223372036854771712\n")]),
             Some(8192)
         );
-        assert_eq!(limit(Path::new("/nonexistent")), None);
+        assert_eq!(memory_limit(Path::new("/nonexistent")), None);
     }
 
     #[test]
     fn usage_includes_allocated_memory() {
         let allocated = std::hint::black_box(vec![1_u8; 16 << 20]);
-        assert!(Usage::open().bytes().unwrap() >= allocated.len() as u64);
+        assert!(MemoryUsage::open().bytes().unwrap() >= allocated.len() as u64);
     }
 }

@@ -7,12 +7,12 @@ use weir_core::UnixMillis;
 use weir_core::decide::{DenialReason, Limiter};
 use weir_core::table::CapacityLoss;
 use weir_telemetry::metrics::{Metric, counter, gauge};
-use weir_telemetry::problem::{Problem, Problems, listed};
+use weir_telemetry::problem::{Problem, Problems, join_names};
 
 use crate::counts::DecisionCounts;
 
 /// Totals since the start of the node.
-pub struct CapacityReading {
+pub struct CapacityStats {
     max_keys: u64,
     losses: Vec<(&'static str, u64)>,
     bans_issued: u64,
@@ -22,7 +22,7 @@ pub struct CapacityReading {
     overflow_denials: Vec<(String, u64)>,
 }
 
-impl CapacityReading {
+impl CapacityStats {
     /// The metrics of a reading.
     pub const METRICS: &'static [Metric<Self>] = &[
         gauge(
@@ -95,15 +95,15 @@ pub(super) fn detect(
 ) -> Option<Problem> {
     let counters = limiter.counters();
     let total = |loss| counters.losses().total(loss);
-    let without_room = counters.losses().counters();
-    let largest_rule = (without_room > 0).then(|| limiter.largest_rule(now)).flatten();
+    let lost_counters = counters.losses().lost_counters();
+    let largest_rule = (lost_counters > 0).then(|| limiter.largest_rule(now)).flatten();
     let table_full = Problem::TableFull {
         largest_rule: largest_rule.clone(),
     };
-    events.track(table_full, without_room);
+    events.track(table_full, lost_counters);
     for (problem, loss) in [
         (Problem::CountsMerged { largest_rule }, CapacityLoss::CountMerged),
-        (Problem::TooManyWindows, CapacityLoss::WindowRefused),
+        (Problem::TooManyWindows, CapacityLoss::WindowRejected),
         (Problem::CountSaturated, CapacityLoss::CountSaturated),
         (Problem::TooManyReplicas, CapacityLoss::ReplicaIgnored),
         (Problem::TooManyMembers, CapacityLoss::MemberIgnored),
@@ -118,6 +118,6 @@ pub(super) fn detect(
         .flat_map(|counts| counts.overflowing_rules(now))
         .collect();
     (!rules.is_empty()).then(|| Problem::KeysOverflow {
-        rules: listed(rules.into_iter()),
+        rules: join_names(rules.into_iter()),
     })
 }

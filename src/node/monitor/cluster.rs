@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use weir_cluster::{ClusterHandle, Member};
-use weir_config::has_other_identities;
+use weir_config::identity_keys_differ;
 use weir_core::decide::{Limiter, Rules};
-use weir_core::gossip::AuditReading;
+use weir_core::gossip::AuditReport;
 use weir_core::replica::ReplicaId;
 use weir_core::{Period, Rule, RuleId, SyncMode};
-use weir_telemetry::problem::{Problem, listed};
+use weir_telemetry::problem::{Problem, join_names};
 
 use crate::peers::{self, Incarnation, NodeState, NodeView};
 
@@ -17,7 +17,7 @@ use crate::peers::{self, Incarnation, NodeState, NodeView};
 const CLOCK_OFFSET_MAX: Duration = Duration::from_millis(500);
 
 /// An excess above this fraction of the limit is reported. The alert uses the same value.
-const EXCESS_MAX: f64 = 0.05;
+const EXCESS_RATIO_MAX: f64 = 0.05;
 
 /// A node's view of its cluster.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +30,7 @@ pub struct ClusterState {
     /// The other nodes that [`peers::current`] returns.
     pub peers: Vec<NodeView>,
     /// The peers whose consumers or credentials differ from those of this node.
-    pub other_credentials: BTreeSet<Incarnation>,
+    pub credential_mismatches: BTreeSet<Incarnation>,
     /// For each node that has taken part in bounded mode, whether it still has a share.
     pub has_share: BTreeMap<Incarnation, bool>,
     /// Whether discovery lists other nodes, but none is a live peer.
@@ -69,7 +69,7 @@ impl ClusterState {
             mode: Some(limiter.mode()),
             is_superseded: cluster.superseded(),
             peers: current,
-            other_credentials: other_credentials(&members, &cluster.credentials_digests()),
+            credential_mismatches: credential_mismatches(&members, &cluster.credentials_digests()),
             has_share: has_share(&members),
             is_alone: status.discovery.addresses > 1 && !has_live_peer,
             unresolved: names
@@ -77,7 +77,7 @@ impl ClusterState {
                 .collect(),
             members: status.escrow.members,
             members_missing: status.escrow.members_missing,
-            audited: exceeded(&status.audit, limiter),
+            audited: exceeded_limits(&status.audit, limiter),
         }
     }
 
@@ -91,7 +91,7 @@ impl ClusterState {
         let (dead, live): (Vec<_>, Vec<_>) =
             self.peers.iter().partition(|peer| peer.state == NodeState::Dead);
         let mut problems: Vec<_> = dead.into_iter().map(|peer| self.unreachable(peer)).collect();
-        problems.extend(self.disagreements(&live));
+        problems.extend(self.mismatches(&live));
         let unresolved = self.unresolved.iter().cloned();
         problems.extend(unresolved.map(|(name, why)| Problem::NameNotFound { name, why }));
         problems.extend(self.is_alone.then_some(Problem::Alone));
@@ -115,7 +115,7 @@ impl ClusterState {
     }
 
     /// Compares the configuration, clock and sync mode of the `live` peers with those of this node.
-    fn disagreements(&self, live: &[&NodeView]) -> Vec<Problem> {
+    fn mismatches(&self, live: &[&NodeView]) -> Vec<Problem> {
         let names = |differs: &dyn Fn(&NodeView) -> bool| -> Vec<_> {
             live.iter()
                 .filter(|peer| differs(peer))
@@ -127,10 +127,10 @@ impl ClusterState {
         if !peers.is_empty() {
             problems.push(Problem::ConfigurationDiffers { peers });
         }
-        let peers = names(&|peer| self.other_credentials.contains(&peer.incarnation()));
+        let peers = names(&|peer| self.credential_mismatches.contains(&peer.incarnation()));
         if !peers.is_empty() {
             problems.push(Problem::CredentialsDiffer {
-                peers: listed(peers.into_iter()),
+                peers: join_names(peers.into_iter()),
             });
         }
         for peer in live {
@@ -147,7 +147,7 @@ impl ClusterState {
                 names(&|peer| peer.state == NodeState::Live && peer.mode.is_some_and(|other| other != mode));
             if !peers.is_empty() {
                 problems.push(Problem::ModesDiffer {
-                    peers: listed(peers.into_iter()),
+                    peers: join_names(peers.into_iter()),
                     mode,
                 });
             }
@@ -158,7 +158,7 @@ impl ClusterState {
 
 impl AuditedLimit {
     fn problem(&self) -> Option<Problem> {
-        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_MAX).then(|| Problem::LimitExceeded {
+        (self.mode != SyncMode::Local && self.excess_ratio > EXCESS_RATIO_MAX).then(|| Problem::LimitExceeded {
             rule: self.rule.clone(),
             period: self.period.clone(),
             percent: (self.excess_ratio * 100.0).round() as u64,
@@ -180,7 +180,7 @@ pub fn periods_by_id(rules: &Rules) -> HashMap<RuleId, (&Rule, Period)> {
 }
 
 /// Returns the windows of `audit` in which a key exceeded its limit.
-fn exceeded(audit: &AuditReading, limiter: &Limiter) -> Vec<AuditedLimit> {
+fn exceeded_limits(audit: &AuditReport, limiter: &Limiter) -> Vec<AuditedLimit> {
     let mut windows = audit
         .windows
         .iter()
@@ -205,14 +205,14 @@ fn exceeded(audit: &AuditReading, limiter: &Limiter) -> Vec<AuditedLimit> {
 
 /// Compares the `digests` of `members` with that of this node. Nodes without a digest are skipped, and so are those with another
 /// identity key, because the digest is keyed with it.
-fn other_credentials(members: &[Member], digests: &BTreeMap<ReplicaId, String>) -> BTreeSet<Incarnation> {
+fn credential_mismatches(members: &[Member], digests: &BTreeMap<ReplicaId, String>) -> BTreeSet<Incarnation> {
     let this = members.iter().find(|member| member.is_self);
-    let Some((this, own)) = this.and_then(|this| Some((this, digests.get(&this.replica)?))) else {
+    let Some((this, local_digest)) = this.and_then(|this| Some((this, digests.get(&this.replica)?))) else {
         return BTreeSet::new();
     };
     let others = members.iter().filter(|member| {
-        digests.get(&member.replica).is_some_and(|digest| digest != own)
-            && !has_other_identities(&this.attributes.config_digest, &member.attributes.config_digest)
+        digests.get(&member.replica).is_some_and(|digest| digest != local_digest)
+            && !identity_keys_differ(&this.attributes.config_digest, &member.attributes.config_digest)
     });
     others.map(|member| peers::incarnation(&member.replica)).collect()
 }

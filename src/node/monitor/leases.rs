@@ -10,10 +10,10 @@ use weir_core::lease::{LeaseHealth, LeaseIncident, lease_incidents};
 use weir_core::replica::ReplicaId;
 use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, counter, gauge};
-use weir_telemetry::problem::{Degradation, Problem, listed};
+use weir_telemetry::problem::{Degradation, Problem, join_names};
 
 /// One reading of the state of burst protection.
-pub struct LeaseReading {
+pub struct LeaseStats {
     health: Arc<LeaseHealth>,
     /// The peers with a problem, by id.
     degraded: Vec<(Degradation, String)>,
@@ -23,7 +23,7 @@ pub struct LeaseReading {
     events: Vec<Problem>,
 }
 
-impl LeaseReading {
+impl LeaseStats {
     /// The metrics of a reading.
     pub const METRICS: &'static [Metric<Self>] = &[
         gauge(
@@ -33,7 +33,7 @@ impl LeaseReading {
             |it, to| {
                 for link in &it.health.links {
                     if let Some(round_trip) = link.round_trip {
-                        to.of([link.peer.node.as_str()], round_trip.as_secs_f64());
+                        to.labeled([link.peer.node.as_str()], round_trip.as_secs_f64());
                     }
                 }
             },
@@ -44,7 +44,7 @@ impl LeaseReading {
             "1 for each live peer with which leases do not work, so that a burst can exceed a limit",
             |it, to| {
                 for (reason, peer) in &it.degraded {
-                    to.of([peer.as_str(), reason.label()], true);
+                    to.labeled([peer.as_str(), reason.label()], true);
                 }
             },
         ),
@@ -78,7 +78,7 @@ impl LeaseReading {
     /// 0.3.0 or an earlier one.
     pub(super) fn new(
         health: Arc<LeaseHealth>,
-        older: &[ReplicaId],
+        old_peers: &[ReplicaId],
         (wait, service_wait): (Duration, Option<Duration>),
         limiter: &Limiter,
         now: UnixMillis,
@@ -90,7 +90,7 @@ impl LeaseReading {
         let has_pools = rules.iter().any(|(_, rule)| rule.needs_leases(limiter.mode()));
         let links = health.links.iter().filter(|_| uses_leases);
         let outdated = links.clone().filter(|link| {
-            !wait.is_zero() && link.state != LinkState::Unsupported && older.contains(&link.peer)
+            !wait.is_zero() && link.state != LinkState::Unsupported && old_peers.contains(&link.peer)
         });
         let degraded = links.filter_map(|link| {
             let reason = match link.state {
@@ -127,7 +127,7 @@ impl LeaseReading {
         }
         let problem = |(reason, peers): (_, Vec<String>)| Problem::BurstProtectionDegraded {
             reason,
-            peers: listed(peers.into_iter()),
+            peers: join_names(peers.into_iter()),
         };
         let mut events = self.events;
         if !by_reason.is_empty() {
@@ -136,7 +136,7 @@ impl LeaseReading {
         }
         let mut problems: Vec<_> = by_reason.into_iter().map(problem).chain(events).collect();
         if !self.outdated.is_empty() {
-            let peers = listed(self.outdated.into_iter());
+            let peers = join_names(self.outdated.into_iter());
             problems.push(Problem::PeersHaveOldLeases { peers });
         }
         problems

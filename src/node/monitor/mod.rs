@@ -1,8 +1,8 @@
 //! Detects the problems of a node, logs them, and publishes them to its peers.
 //!
 //! - `cluster`, `split_cluster`: problems in the view of the cluster.
-//! - `leases`: the state of burst protection.
-//! - `capacity`: losses for lack of room.
+//! - `lease_stats`: the state of burst protection.
+//! - `capacity_stats`: losses for lack of room.
 //! - `clients`: surveys, and client overrides that are not enforced.
 
 mod capacity;
@@ -24,14 +24,14 @@ use weir_core::replica::ReplicaId;
 use weir_core::{SyncMode, UnixMillis};
 use weir_telemetry::clock::wall_clock;
 use weir_telemetry::metrics::{Metric, gauge};
-use weir_telemetry::problem::{self, Problem, Problems, listed};
+use weir_telemetry::problem::{self, Problem, Problems, join_names};
 
-use crate::counts::{DecisionCounts, RuleReading};
-use split_cluster::Rejections;
+use crate::counts::{DecisionCounts, RuleStats};
+use split_cluster::SplitDetector;
 
-pub use self::capacity::CapacityReading;
+pub use self::capacity::CapacityStats;
 pub use self::cluster::{AuditedLimit, ClusterState, periods_by_id};
-pub use self::leases::LeaseReading;
+pub use self::leases::LeaseStats;
 
 /// Problems reach the log and the peers within this time.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -39,11 +39,11 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The inputs of the monitor that depend on the entry points of a node.
 #[derive(Default)]
 #[non_exhaustive]
-pub struct Sources {
+pub struct MonitorSources {
     /// The counters of each entry point.
     pub decisions: Vec<Arc<DecisionCounts>>,
     /// Sets in which other parts of the node raise problems.
-    pub raised: Vec<Arc<Problems>>,
+    pub problem_sets: Vec<Arc<Problems>>,
     /// Detects further problems. Called every second, and for each status request and scrape.
     pub detect: Option<Box<dyn Fn() -> Vec<Problem> + Send + Sync>>,
     /// Returns the longest wait of Envoy's calls for a lease, if the node has limits for such calls.
@@ -56,9 +56,9 @@ pub struct Monitor {
     limiter: Arc<Limiter>,
     cluster: Arc<ClusterHandle>,
     lease_wait: Duration,
-    sources: Sources,
-    raised: Problems,
-    rejections: Mutex<Rejections>,
+    sources: MonitorSources,
+    problem_set: Problems,
+    rejections: Mutex<SplitDetector>,
 }
 
 impl Monitor {
@@ -81,7 +81,7 @@ impl Monitor {
         replica: ReplicaId,
         limiter: Arc<Limiter>,
         cluster: Arc<ClusterHandle>,
-        sources: Sources,
+        sources: MonitorSources,
     ) -> Self {
         Self {
             replica,
@@ -89,7 +89,7 @@ impl Monitor {
             cluster,
             lease_wait: config.sync.confirmation_wait,
             sources,
-            raised: Problems::default(),
+            problem_set: Problems::default(),
             rejections: Mutex::default(),
         }
     }
@@ -127,29 +127,29 @@ impl Monitor {
 
     /// Returns a set in which any holder of the monitor can raise problems.
     #[must_use]
-    pub fn raised(&self) -> &Problems {
-        &self.raised
+    pub fn problem_set(&self) -> &Problems {
+        &self.problem_set
     }
 
     /// Returns the decisions of each rule, over all entry points.
     #[must_use]
-    pub fn rules(&self) -> BTreeMap<String, RuleReading> {
-        let mut readings = BTreeMap::new();
+    pub fn rule_stats(&self) -> BTreeMap<String, RuleStats> {
+        let mut stats = BTreeMap::new();
         for counts in &self.sources.decisions {
-            counts.add_to(&mut readings);
+            counts.add_to(&mut stats);
         }
-        readings
+        stats
     }
 
     /// Returns the state of burst protection.
     #[must_use]
-    pub fn leases(&self) -> LeaseReading {
+    pub fn lease_stats(&self) -> LeaseStats {
         let service_wait = self.sources.service_lease_wait.as_ref().and_then(|wait| wait());
         let waits = (self.lease_wait, service_wait);
-        let older = self.cluster.peers_without_client_records();
-        LeaseReading::new(
+        let old_peers = self.cluster.peers_without_client_records();
+        LeaseStats::new(
             self.cluster.lease_health(),
-            &older,
+            &old_peers,
             waits,
             &self.limiter,
             wall_clock(),
@@ -158,8 +158,8 @@ impl Monitor {
 
     /// Returns the losses for lack of room.
     #[must_use]
-    pub fn capacity(&self) -> CapacityReading {
-        CapacityReading::new(&self.limiter, &self.sources.decisions)
+    pub fn capacity_stats(&self) -> CapacityStats {
+        CapacityStats::new(&self.limiter, &self.sources.decisions)
     }
 
     /// Logs and publishes problems until the gossip thread stops.
@@ -190,11 +190,11 @@ impl Monitor {
     /// Polls the limiter and the entry points. New local problems are detected here.
     fn detect(&self) -> Vec<Problem> {
         let (rules, now) = (self.limiter.rules(), wall_clock());
-        let mut problems = self.leases().problems();
+        let mut problems = self.lease_stats().problems();
         problems.extend(capacity::detect(
             &self.limiter,
             &self.sources.decisions,
-            &self.raised,
+            &self.problem_set,
             now,
         ));
         let unenforced = self
@@ -205,7 +205,7 @@ impl Monitor {
         let unenforced: BTreeSet<_> = unenforced.collect();
         if !unenforced.is_empty() {
             problems.push(Problem::ConcurrencyNotEnforced {
-                rules: listed(unenforced.into_iter()),
+                rules: join_names(unenforced.into_iter()),
             });
         }
         problems.extend(self.client_problems(now));
@@ -220,7 +220,7 @@ impl Monitor {
         let live_peers = members.iter().filter(|member| member.is_staying_peer()).count();
         let mut rejections = self.rejections.lock().unwrap_or_else(PoisonError::into_inner);
         rejections.is_split(
-            Rejections::total_in(&status),
+            SplitDetector::rejected_total(&status),
             status.discovery.addresses,
             live_peers,
             now,
@@ -228,8 +228,8 @@ impl Monitor {
     }
 
     fn with_raised(&self, mut problems: Vec<Problem>) -> Vec<Problem> {
-        problems.extend(self.raised.current());
-        problems.extend(self.sources.raised.iter().flat_map(|set| set.current()));
+        problems.extend(self.problem_set.current());
+        problems.extend(self.sources.problem_sets.iter().flat_map(|set| set.current()));
         problems
     }
 

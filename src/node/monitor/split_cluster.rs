@@ -6,27 +6,27 @@ use weir_cluster::ClusterStatus;
 use weir_core::UnixMillis;
 
 /// The reasons for dropping a datagram of a node with another key or cluster ID.
-const REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
+const DROP_REASONS: [&str; 4] = ["unknown_key", "bad_tag", "protection_mismatch", "wrong_cluster"];
 
 /// Nodes contact their seeds several times within this period.
-const RECENT: Duration = Duration::from_secs(60);
+const RECENT_PERIOD: Duration = Duration::from_secs(60);
 
 /// The datagrams that this node could not decrypt.
 #[derive(Default)]
-pub(super) struct Rejections {
-    total: u64,
+pub(super) struct SplitDetector {
+    rejected: u64,
     recent_until: Option<UnixMillis>,
 }
 
-impl Rejections {
-    pub(super) fn total_in(status: &ClusterStatus) -> u64 {
-        REASONS
+impl SplitDetector {
+    pub(super) fn rejected_total(status: &ClusterStatus) -> u64 {
+        DROP_REASONS
             .iter()
             .map(|reason| status.transport.dropped_for(reason))
             .sum()
     }
 
-    /// Records the current `total`, and returns whether the cluster is split. Anyone can send a datagram, so this also requires
+    /// Records the current `rejected`, and returns whether the cluster is split. Anyone can send a datagram, so this also requires
     /// that discovery lists more `addresses` than this node and its `live_peers`.
     pub(super) fn is_split(
         &mut self,
@@ -35,8 +35,8 @@ impl Rejections {
         live_peers: usize,
         now: UnixMillis,
     ) -> bool {
-        if total > self.total {
-            (self.total, self.recent_until) = (total, Some(now.plus(RECENT)));
+        if total > self.rejected {
+            (self.rejected, self.recent_until) = (total, Some(now.plus(RECENT_PERIOD)));
         }
         // A node without peers reports that it is alone.
         live_peers > 0 && addresses > live_peers + 1 && self.recent_until.is_some_and(|until| now < until)
@@ -49,12 +49,12 @@ mod tests {
 
     #[test]
     fn a_split_needs_recent_rejections_and_a_missing_peer() {
-        let (mut rejections, start) = (Rejections::default(), UnixMillis(1_000));
+        let (mut rejections, start) = (SplitDetector::default(), UnixMillis(1_000));
         assert!(!rejections.is_split(0, 4, 1, start), "a seed is only down");
         assert!(rejections.is_split(1, 4, 1, start));
         assert!(!rejections.is_split(1, 4, 3, start), "all seeds are peers");
         assert!(!rejections.is_split(1, 4, 0, start), "the node is alone");
-        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(RECENT).0 - 1)));
-        assert!(!rejections.is_split(1, 4, 2, start.plus(RECENT)));
+        assert!(rejections.is_split(1, 4, 2, UnixMillis(start.plus(RECENT_PERIOD).0 - 1)));
+        assert!(!rejections.is_split(1, 4, 2, start.plus(RECENT_PERIOD)));
     }
 }

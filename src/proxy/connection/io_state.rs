@@ -18,18 +18,18 @@ pub(crate) struct ConnectionIo {
     /// The last write moved none.
     is_blocked: AtomicBool,
     /// Bytes of what was written that the client had not taken when a write last moved none.
-    untaken: AtomicU64,
+    unacked: AtomicU64,
     /// One more than the index of the first violation in [`Violation::ALL`]; zero for none.
-    broken: AtomicU8,
+    violation: AtomicU8,
     /// A request body is in progress, and the client has sent nothing more of it.
-    is_starving: AtomicBool,
+    awaits_body: AtomicBool,
     is_in_body: AtomicBool,
     /// Bytes of bodies; wraps.
     body_bytes: AtomicU64,
     is_lingering: AtomicBool,
-    is_cut: AtomicBool,
+    is_aborted: AtomicBool,
     /// Control frames that HTTP/2 still has to its credit.
-    spent: AtomicU32,
+    control_debt: AtomicU32,
     /// DATA frames sent since the flood guard last took the count.
     data_frames: AtomicU32,
     /// HTTP/2 streams that the client opened and that got no response, less those forgiven.
@@ -43,7 +43,7 @@ impl ConnectionIo {
     }
 
     /// Reads and writes that moved bytes; wraps.
-    pub(crate) fn moves(&self) -> u32 {
+    pub(crate) fn io_count(&self) -> u32 {
         self.reads().wrapping_add(self.writes.load(Relaxed))
     }
 
@@ -59,14 +59,14 @@ impl ConnectionIo {
         self.written.store(written, Relaxed);
     }
 
-    /// A write moved nothing: the client has `untaken` bytes of what was written still to take.
-    pub(crate) fn block(&self, untaken: u64) {
+    /// A write moved nothing: the client has `unacked` bytes of what was written still to take.
+    pub(crate) fn set_blocked(&self, unacked: u64) {
         self.is_blocked.store(true, Relaxed);
-        self.untaken.store(untaken, Relaxed);
+        self.unacked.store(unacked, Relaxed);
     }
 
     /// `bytes` of what was written only answer control frames, and are no use of the connection.
-    pub(crate) fn discount(&self, bytes: usize) {
+    pub(crate) fn exclude_written(&self, bytes: usize) {
         let written = self.written.load(Relaxed).wrapping_sub(bytes as u64);
         self.written.store(written, Relaxed);
     }
@@ -82,28 +82,28 @@ impl ConnectionIo {
     }
 
     /// Bytes that the client has taken, but for a constant as long as `is_blocked` stays what it is; wraps.
-    pub(crate) fn taken(&self) -> u64 {
+    pub(crate) fn acked(&self) -> u64 {
         self.written
             .load(Relaxed)
-            .wrapping_sub(self.untaken.load(Relaxed))
+            .wrapping_sub(self.unacked.load(Relaxed))
     }
 
     /// Why the body in progress breaks off, if it does.
-    pub(crate) fn broken(&self) -> Option<Violation> {
-        let index = self.broken.load(Relaxed).checked_sub(1)?;
+    pub(crate) fn violation(&self) -> Option<Violation> {
+        let index = self.violation.load(Relaxed).checked_sub(1)?;
         Violation::ALL.get(usize::from(index)).copied()
     }
 
     /// Has the body in progress break off, if it has not yet.
-    pub(crate) fn break_off(&self, violation: Violation) {
-        if self.broken().is_none() {
-            self.broken.store(violation as u8 + 1, Relaxed);
+    pub(crate) fn fail_body(&self, violation: Violation) {
+        if self.violation().is_none() {
+            self.violation.store(violation as u8 + 1, Relaxed);
         }
     }
 
     /// The client owes more of a request body, and sends nothing.
-    pub(crate) fn is_starving(&self) -> bool {
-        self.is_starving.load(Relaxed)
+    pub(crate) fn awaits_body(&self) -> bool {
+        self.awaits_body.load(Relaxed)
     }
 
     /// A request body has begun, and not ended.
@@ -112,9 +112,9 @@ impl ConnectionIo {
     }
 
     /// Says whether a request body is in progress, and whether more of it is waited for.
-    pub(crate) fn set_body(&self, is_in_body: bool, is_starving: bool) {
+    pub(crate) fn set_body_state(&self, is_in_body: bool, awaits_body: bool) {
         self.is_in_body.store(is_in_body, Relaxed);
-        self.is_starving.store(is_starving, Relaxed);
+        self.awaits_body.store(awaits_body, Relaxed);
     }
 
     /// Bytes of request bodies; wraps.
@@ -134,7 +134,7 @@ impl ConnectionIo {
     }
 
     /// The response is sent; what comes now is discarded.
-    pub(crate) fn linger(&self) {
+    pub(crate) fn start_lingering(&self) {
         self.is_lingering.store(true, Relaxed);
     }
 
@@ -144,27 +144,27 @@ impl ConnectionIo {
     }
 
     /// The connection ends now, whatever has not been taken of it.
-    pub(crate) fn cut(&self) {
-        self.is_cut.store(true, Relaxed);
+    pub(crate) fn abort(&self) {
+        self.is_aborted.store(true, Relaxed);
     }
 
     /// Whether the connection ends without waiting for what has not been taken.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.is_cut.load(Relaxed)
+    pub(crate) fn is_aborted(&self) -> bool {
+        self.is_aborted.load(Relaxed)
     }
 
     /// Control frames that were not made up for.
-    pub(crate) fn spent(&self) -> u32 {
-        self.spent.load(Relaxed)
+    pub(crate) fn control_debt(&self) -> u32 {
+        self.control_debt.load(Relaxed)
     }
 
-    pub(crate) fn set_spent(&self, spent: u32) {
-        self.spent.store(spent, Relaxed);
+    pub(crate) fn set_control_debt(&self, debt: u32) {
+        self.control_debt.store(debt, Relaxed);
     }
 
     /// Forgives `count` control frames and unanswered streams, because time has passed.
-    pub(crate) fn make_up(&self, count: u32) {
-        self.set_spent(self.spent().saturating_sub(count));
+    pub(crate) fn forgive(&self, count: u32) {
+        self.set_control_debt(self.control_debt().saturating_sub(count));
         self.forgive_streams(count);
     }
 
@@ -183,7 +183,7 @@ impl ConnectionIo {
         self.unanswered.load(Relaxed)
     }
 
-    pub(crate) fn count_opened(&self, streams: u32) {
+    pub(crate) fn count_streams(&self, streams: u32) {
         add(&self.unanswered, streams);
     }
 
@@ -198,6 +198,6 @@ impl ConnectionIo {
     }
 }
 
-fn add(count: &AtomicU32, more: u32) {
-    count.store(count.load(Relaxed).wrapping_add(more), Relaxed);
+fn add(count: &AtomicU32, amount: u32) {
+    count.store(count.load(Relaxed).wrapping_add(amount), Relaxed);
 }

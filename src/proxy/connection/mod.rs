@@ -22,17 +22,17 @@ use http::HeaderMap;
 use weir_node::admission::Slots;
 
 use crate::connection::worker::Worker;
-use crate::protocol::body::{Motion, Uploads};
-use crate::protocol::headers::forwarded::Peer;
+use crate::protocol::body::{UploadMonitor, Uploads};
+use crate::protocol::headers::forwarded::ClientPeer;
 use crate::protocol::http1::Violation;
 use crate::protocol::http2::{RecentValues, detach_values};
 use crate::runtime::memory_budget::Pressure;
 use crate::state::connection_limit::ClientSlot;
-use crate::state::generation::Plan;
-use crate::upstream::{FarEnd, Personal};
+use crate::state::generation::WorkerConfig;
+use crate::upstream::{TunnelStream, PinnedConnection};
 use io_state::ConnectionIo;
-use listener::Entrance;
-use timeouts::{Allowed, Finding, Pace};
+use listener::WorkerListener;
+use timeouts::{TimeoutTicks, TimeoutStatus, ActivityTracker};
 
 /// Estimated buffers of a body that is blocked, of incomplete request headers, and of an idle connection. They only rank
 /// connections and size one round of closing; the next sample shows the real effect.
@@ -53,58 +53,58 @@ pub(super) enum Signal {
     /// Finish the requests in flight, then close.
     Drain,
     /// Close now, because no complete request arrived in time.
-    Expire,
+    Close,
 }
 
 /// The state of a client connection, shared by its requests and its worker.
 pub(super) struct Connection {
     worker: Rc<Worker>,
-    entrance: Rc<Entrance>,
+    listener: Rc<WorkerListener>,
     /// The remote end of the socket.
-    socket_peer: Peer,
+    socket_peer: ClientPeer,
     /// The client, if a PROXY header or a handshake was needed to identify it.
-    peer: OnceCell<Box<Peer>>,
+    peer: OnceCell<Box<ClientPeer>>,
     signal: Cell<Signal>,
     waker: RefCell<Option<Waker>>,
     in_flight: Cell<u32>,
     /// The number of responses started.
     responses: Cell<u32>,
     recent_values: OnceCell<Box<RecentValues>>,
-    pace: Pace,
-    ledger: Arc<ConnectionIo>,
+    activity: ActivityTracker,
+    io_state: Arc<ConnectionIo>,
     tunnel: RefCell<Option<Box<Tunnel>>>,
     /// The HTTP/2 request bodies in progress.
     uploads: Rc<Uploads>,
     /// Bytes of those bodies that wait for their upstreams.
     upload_bytes: Cell<usize>,
     /// Its HTTP/1 request waits for its limits.
-    pub(super) waits_for_limits: Cell<bool>,
+    pub(super) is_queued: Cell<bool>,
     waiting_bytes: Cell<usize>,
     /// Whether all requests so far may have come from an untrusted proxy.
     pub(super) may_be_untrusted_proxy: Cell<bool>,
     /// The upstream connection that is pinned to this client, if any.
-    personal: Rc<Personal>,
+    pinned: Rc<PinnedConnection>,
 }
 
 /// The upstream side of a connection that has switched protocols.
 pub(super) struct Tunnel {
     /// `None` if there is no upstream connection to take over.
-    pub(super) upstream: Option<FarEnd>,
-    pub(super) _in_flight: InFlight,
+    pub(super) upstream: Option<TunnelStream>,
+    pub(super) _in_flight: RequestGuard,
 }
 
 impl Connection {
-    /// Creates a connection of `worker` to `peer`, accepted on `entrance`. Unused request bodies are discarded for up to
+    /// Creates a connection of `worker` to `peer`, accepted on `listener`. Unused request bodies are discarded for up to
     /// `discard_timeout`.
     pub(super) fn new(
-        (worker, entrance): (Rc<Worker>, Rc<Entrance>),
-        peer: Peer,
+        (worker, listener): (Rc<Worker>, Rc<WorkerListener>),
+        peer: ClientPeer,
         discard_timeout: Duration,
     ) -> Self {
         Self {
-            pace: Pace::new(worker.ticks.now()),
+            activity: ActivityTracker::new(worker.ticks.now()),
             worker,
-            entrance,
+            listener,
             socket_peer: peer,
             peer: OnceCell::new(),
             signal: Cell::new(Signal::Serve),
@@ -112,43 +112,43 @@ impl Connection {
             in_flight: Cell::new(0),
             responses: Cell::new(0),
             recent_values: OnceCell::new(),
-            ledger: Arc::default(),
+            io_state: Arc::default(),
             tunnel: RefCell::new(None),
             uploads: Rc::new(Uploads::new(discard_timeout)),
             upload_bytes: Cell::new(0),
-            waits_for_limits: Cell::new(false),
+            is_queued: Cell::new(false),
             waiting_bytes: Cell::new(0),
             may_be_untrusted_proxy: Cell::new(true),
-            personal: Rc::default(),
+            pinned: Rc::default(),
         }
     }
 
-    pub(super) fn personal(&self) -> &Rc<Personal> {
-        &self.personal
+    pub(super) fn pinned(&self) -> &Rc<PinnedConnection> {
+        &self.pinned
     }
 
     pub(super) fn worker(&self) -> &Rc<Worker> {
         &self.worker
     }
 
-    pub(super) fn entrance(&self) -> &Rc<Entrance> {
-        &self.entrance
+    pub(super) fn listener(&self) -> &Rc<WorkerListener> {
+        &self.listener
     }
 
     /// Returns the plan for a new request: the current one, or the last one that included this connection's listener.
-    pub(super) fn plan(&self) -> Rc<Plan> {
+    pub(super) fn plan(&self) -> Rc<WorkerConfig> {
         let plan = self.worker.plan();
-        self.entrance.last_plan().cloned().unwrap_or(plan)
+        self.listener.last_plan().cloned().unwrap_or(plan)
     }
 
-    pub(super) fn peer(&self) -> &Peer {
+    pub(super) fn peer(&self) -> &ClientPeer {
         self.peer.get().map_or(&self.socket_peer, |peer| peer)
     }
 
     /// Records the identified client once HTTP can begin, and restarts the timeout for request headers.
-    pub(super) fn establish(&self, peer: Peer) {
+    pub(super) fn set_peer(&self, peer: ClientPeer) {
         if self.peer.set(Box::new(peer)).is_ok() {
-            self.pace.begins(self.worker.ticks.now());
+            self.activity.begin_http(self.worker.ticks.now());
         }
     }
 
@@ -157,7 +157,7 @@ impl Connection {
         if signal > self.signal.get() {
             self.signal.set(signal);
             if signal >= Signal::Drain {
-                self.uploads.end();
+                self.uploads.set_closing();
             }
             self.wake();
         }
@@ -169,12 +169,12 @@ impl Connection {
     }
 
     /// Whether the connection closes after its requests in flight.
-    pub(super) fn drains(&self) -> bool {
+    pub(super) fn is_draining(&self) -> bool {
         self.signal.get() >= Signal::Drain
     }
 
     /// Wakes the connection's task, unless that is the one of `cx`.
-    pub(super) fn wake_from(&self, cx: &Context<'_>) {
+    pub(super) fn wake_unless_current(&self, cx: &Context<'_>) {
         let waker = self.waker.borrow();
         waker
             .iter()
@@ -189,45 +189,45 @@ impl Connection {
 
     /// Counts this connection toward its client's limit. Returns `None` if the client has too many. A trusted proxy
     /// represents many clients, and has no limit.
-    pub(super) fn slot(&self) -> Option<Option<ClientSlot>> {
-        let slots = self.worker.client_slots().filter(|_| !self.peer().trusted);
+    pub(super) fn take_client_slot(&self) -> Option<Option<ClientSlot>> {
+        let slots = self.worker.client_slots().filter(|_| !self.peer().is_trusted);
         match slots {
             None => Some(None),
-            Some(slots) => slots.take(self.peer().address).map(Some),
+            Some(slots) => slots.try_acquire(self.peer().address).map(Some),
         }
     }
 
     /// Closes the connection if it makes less progress than `allowed` requires. Must be called at each tick.
-    pub(super) fn check(&self, allowed: &Allowed) {
+    pub(super) fn check_timeouts(&self, timeouts: &TimeoutTicks) {
         let now = self.worker.ticks.now();
-        self.uploads.check(allowed.body, allowed.body_bytes);
+        self.uploads.check_rates(timeouts.body, timeouts.body_bytes_min);
         if self.in_flight.get() == 0 && !self.uploads.is_empty() {
             // An HTTP/2 upload that outlasts its response keeps the connection from being idle.
-            self.pace.request_ended(&self.ledger, now);
+            self.activity.end_request(&self.io_state, now);
         }
-        let mut allowed = *allowed;
-        if self.drains() {
-            allowed.discard = allowed.discard_last;
+        let mut timeouts = *timeouts;
+        if self.is_draining() {
+            timeouts.discard = timeouts.discard_draining;
         }
-        match self.pace.check(&self.ledger, self.in_flight.get(), now, &allowed) {
+        match self.activity.check(&self.io_state, self.in_flight.get(), now, &timeouts) {
             // Polling a blocked connection records how much the client has received.
-            Finding::Fine if self.ledger.is_blocked() => self.wake(),
+            TimeoutStatus::Active if self.io_state.is_blocked() => self.wake(),
             // Its upload window may grow again.
-            Finding::Fine if self.upload_bytes.get() > 0 => self.wake(),
-            Finding::Fine => {}
-            Finding::Idle => self.signal(Signal::Drain),
-            Finding::Stuck => self.cut(),
-            Finding::SlowBody => {
-                self.ledger.break_off(Violation::BodyTooSlow);
+            TimeoutStatus::Active if self.upload_bytes.get() > 0 => self.wake(),
+            TimeoutStatus::Active => {}
+            TimeoutStatus::Idle => self.signal(Signal::Drain),
+            TimeoutStatus::Expired => self.abort(),
+            TimeoutStatus::SlowBody => {
+                self.io_state.fail_body(Violation::BodyTooSlow);
                 self.wake();
             }
         }
     }
 
     /// Closes the connection now, even with requests in flight.
-    pub(super) fn cut(&self) {
-        self.ledger.cut();
-        self.signal(Signal::Expire);
+    pub(super) fn abort(&self) {
+        self.io_state.abort();
+        self.signal(Signal::Close);
     }
 
     /// Records the bytes of HTTP/2 request bodies that wait for their upstreams.
@@ -247,23 +247,23 @@ impl Connection {
 
     /// Estimates the memory that closing this connection frees. Zero if it has requests and none of them is blocked.
     pub(super) fn reclaimable_bytes(&self) -> u64 {
-        let ledger = &self.ledger;
-        if ledger.is_cut() {
+        let io_state = &self.io_state;
+        if io_state.is_aborted() {
             return 0;
         }
-        let responses = self.pace.waiting_bodies().max(u32::from(ledger.is_blocked()));
-        let requests = u32::from(ledger.is_in_body() && !ledger.is_starving());
+        let responses = self.activity.waiting_bodies().max(u32::from(io_state.is_blocked()));
+        let requests = u32::from(io_state.is_in_body() && !io_state.awaits_body());
         let blocked = u64::from(responses + requests) * BLOCKED_BODY_BYTES + self.upload_bytes.get() as u64;
         match self.in_flight.get() {
-            0 if self.pace.has_read_since_request(ledger) => blocked + PARTIAL_HEAD_BYTES,
+            0 if self.activity.has_read_since_request(io_state) => blocked + PARTIAL_HEAD_BYTES,
             0 => blocked + IDLE_BYTES,
             _ => blocked,
         }
     }
 
     /// Records that the client uses HTTP/2.
-    pub(super) fn note_http2(&self) {
-        self.pace.note_http2();
+    pub(super) fn set_http2(&self) {
+        self.activity.set_http2();
     }
 
     /// Whether the next HTTP/2 response adds even its unique values to the HPACK table, so that later ones can refer to their
@@ -287,8 +287,8 @@ impl Connection {
     }
 
     /// Records that a part of a response body starts or stops waiting for the client.
-    pub(super) fn body_waits(&self, waits: bool) {
-        self.pace.body_waits(waits);
+    pub(super) fn set_body_waiting(&self, is_waiting: bool) {
+        self.activity.set_body_waiting(is_waiting);
     }
 
     /// The HTTP/2 request bodies in progress.
@@ -297,17 +297,17 @@ impl Connection {
     }
 
     /// Records the start of a response. `upload` is the request body, if that is an HTTP/2 stream.
-    pub(super) fn response_began(&self, upload: Option<&Motion>) {
+    pub(super) fn begin_response(&self, upload: Option<&UploadMonitor>) {
         match upload {
             Some(upload) => upload.response_began(),
-            None => self.pace.response_began(),
+            None => self.activity.begin_response(),
         }
     }
 
     /// Makes the connection a tunnel once its response has switched protocols.
     pub(super) fn become_tunnel(&self, tunnel: Tunnel) {
         *self.tunnel.borrow_mut() = Some(Box::new(tunnel));
-        self.pace.became_tunnel(self.worker.ticks.now());
+        self.activity.begin_tunnel(self.worker.ticks.now());
     }
 
     /// Whether the connection becomes a tunnel after the current response.
@@ -321,12 +321,12 @@ impl Connection {
     }
 
     /// The state shared with the transport.
-    pub(super) fn ledger(&self) -> &Arc<ConnectionIo> {
-        &self.ledger
+    pub(super) fn io_state(&self) -> &Arc<ConnectionIo> {
+        &self.io_state
     }
 
     /// Returns the worker's current signal, and registers the calling task to be woken by the next one.
-    pub(super) fn attend(&self, cx: &Context<'_>) -> Signal {
+    pub(super) fn poll_signal(&self, cx: &Context<'_>) -> Signal {
         self.worker.count_step();
         let mut waker = self.waker.borrow_mut();
         if !waker.as_ref().is_some_and(|known| known.will_wake(cx.waker())) {
@@ -337,7 +337,7 @@ impl Connection {
 }
 
 /// A request from its head to the end of its response.
-pub(super) struct InFlight {
+pub(super) struct RequestGuard {
     connection: Rc<Connection>,
     /// Counts toward the requests that the worker admits at any memory pressure.
     is_guaranteed: bool,
@@ -345,19 +345,19 @@ pub(super) struct InFlight {
     pub(super) slots: Slots,
 }
 
-impl InFlight {
+impl RequestGuard {
     pub(super) fn new(connection: &Rc<Connection>) -> Self {
         let pressure = connection.worker.memory().pressure();
         Self::begin(connection, pressure >= Pressure::Critical)
     }
 
     /// For an established tunnel, which never uses up the guarantee.
-    pub(super) fn tunnel(connection: &Rc<Connection>) -> Self {
+    pub(super) fn for_tunnel(connection: &Rc<Connection>) -> Self {
         Self::begin(connection, false)
     }
 
     fn begin(connection: &Rc<Connection>, is_guaranteed: bool) -> Self {
-        let guaranteed = &connection.worker.guaranteed;
+        let guaranteed = &connection.worker.guaranteed_in_flight;
         guaranteed.set(guaranteed.get() + u64::from(is_guaranteed));
         connection.in_flight.set(connection.in_flight.get() + 1);
         connection.worker.shard().in_flight.add(1);
@@ -374,14 +374,14 @@ impl InFlight {
     }
 }
 
-impl Drop for InFlight {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         let connection = &self.connection;
-        let guaranteed = &connection.worker.guaranteed;
+        let guaranteed = &connection.worker.guaranteed_in_flight;
         guaranteed.set(guaranteed.get() - u64::from(self.is_guaranteed));
         connection.in_flight.set(connection.in_flight.get() - 1);
         let now = connection.worker.ticks.now();
-        connection.pace.request_ended(&connection.ledger, now);
+        connection.activity.end_request(&connection.io_state, now);
         connection.worker.shard().in_flight.sub(1);
     }
 }

@@ -13,28 +13,28 @@ use crate::runtime::memory_budget::Pressure;
 /// A worker that reads 1 GB/s allocates 10 MB in this time. A sample is one read from `/proc`.
 const BUSY_INTERVAL: Duration = Duration::from_millis(10);
 /// Steps between two looks at the clock. Each step buffers about 64 KiB at most.
-const STEPS_PER_LOOK: u32 = 32;
+const STEPS_PER_CHECK: u32 = 32;
 /// The interval of a worker that takes few steps.
-const QUIET_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 /// The part of the budget that one round of closing frees in addition to the excess.
-const RELIEF_DIVISOR: u64 = 20;
+const SHED_MARGIN_DIVISOR: u64 = 20;
 /// The part of the budget by which usage must grow before another round. The allocator reuses freed memory before it
 /// returns it, so constant usage means that the last round was enough.
 const GROWTH_DIVISOR: u64 = 100;
 
 /// One worker's sampling state.
 #[derive(Default)]
-pub(crate) struct MemoryWatch {
+pub(crate) struct MemorySampler {
     steps: Cell<u32>,
     sampled_at: Cell<Option<Instant>>,
     /// The usage at which the next round of closing starts.
-    next_round_bytes: Cell<u64>,
+    shed_at_bytes: Cell<u64>,
 }
 
-impl MemoryWatch {
+impl MemorySampler {
     /// Counts a step that may buffer data, and samples when it is time. A timer would not do: its task waits behind all
     /// ready connections, and thousands of those can fill the budget first.
-    pub(crate) fn step(&self, worker: &Worker) {
+    pub(crate) fn count_step(&self, worker: &Worker) {
         let steps = self.steps.get().wrapping_add(1);
         self.steps.set(steps);
         let is_due = || {
@@ -42,7 +42,7 @@ impl MemoryWatch {
                 .get()
                 .is_none_or(|at| at.elapsed() >= BUSY_INTERVAL)
         };
-        if steps.is_multiple_of(STEPS_PER_LOOK) && is_due() {
+        if steps.is_multiple_of(STEPS_PER_CHECK) && is_due() {
             self.sample(worker);
         }
     }
@@ -52,12 +52,12 @@ impl MemoryWatch {
         let memory = worker.memory();
         let (used, budget) = (memory.sample(), memory.bytes_max());
         let grown = used.saturating_add(budget / GROWTH_DIVISOR);
-        if used >= self.next_round_bytes.get().max(budget) {
-            self.next_round_bytes.set(grown);
+        if used >= self.shed_at_bytes.get().max(budget) {
+            self.shed_at_bytes.set(grown);
             let workers = worker.plan().shared.config().proxy.workers.max(1) as u64;
-            shed(worker, (used - budget + budget / RELIEF_DIVISOR) / workers);
+            shed_connections(worker, (used - budget + budget / SHED_MARGIN_DIVISOR) / workers);
         } else {
-            self.next_round_bytes.set(self.next_round_bytes.get().min(grown));
+            self.shed_at_bytes.set(self.shed_at_bytes.get().min(grown));
         }
         self.sampled_at.set(Some(Instant::now()));
     }
@@ -67,15 +67,15 @@ impl MemoryWatch {
 pub(crate) async fn watch_memory(worker: Rc<Worker>) {
     loop {
         if worker.memory().pressure() == Pressure::Normal {
-            worker.has_connections().await;
+            worker.wait_for_connection().await;
         }
-        tokio::time::sleep(QUIET_INTERVAL).await;
-        worker.memory_watch.sample(&worker);
+        tokio::time::sleep(IDLE_INTERVAL).await;
+        worker.memory_sampler.sample(&worker);
     }
 }
 
 /// Closes the connections with the largest buffers until about `bytes` are freed.
-fn shed(worker: &Worker, mut bytes: u64) {
+fn shed_connections(worker: &Worker, mut bytes: u64) {
     let mut connections = worker.connections();
     connections.retain(|connection| connection.reclaimable_bytes() > 0);
     connections.sort_by_cached_key(|connection| Reverse(connection.reclaimable_bytes()));
@@ -85,7 +85,7 @@ fn shed(worker: &Worker, mut bytes: u64) {
             break;
         }
         bytes = bytes.saturating_sub(connection.reclaimable_bytes());
-        connection.cut();
+        connection.abort();
         closed += 1;
     }
     if closed > 0 {

@@ -18,18 +18,18 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use weir_config::IdGenerator;
 use weir_telemetry::clock::wall_clock;
 
-use super::listener::Entrance;
-use super::overload::MemoryWatch;
-use super::timeouts::Allowed;
+use super::listener::WorkerListener;
+use super::overload::MemorySampler;
+use super::timeouts::TimeoutTicks;
 use super::{Connection, Signal};
-use crate::protocol::headers::correlation_id::RequestNames;
-use crate::protocol::headers::date::Dates;
-use crate::protocol::headers::forwarded::Peer;
-use crate::route::{Split, Turns};
+use crate::protocol::headers::correlation_id::CorrelationIds;
+use crate::protocol::headers::date::DateCache;
+use crate::protocol::headers::forwarded::ClientPeer;
+use crate::route::{WeightedSplit, SplitBalancer};
 use crate::runtime::memory_budget::{MemoryBudget, Pressure};
-use crate::runtime::ticks::Ticks;
+use crate::runtime::ticks::TickClock;
 use crate::state::connection_limit::ClientSlots;
-use crate::state::generation::{InForce, Plan};
+use crate::state::generation::{ActiveConfig, WorkerConfig};
 use crate::telemetry::metrics::{ProxyMetrics, Shard};
 
 /// Concurrent requests that a worker admits at any memory pressure. Memory that traffic did not cause must not stop a node completely.
@@ -37,80 +37,80 @@ const IN_FLIGHT_GUARANTEED: u64 = 32;
 
 /// What a worker's connections share.
 pub(crate) struct Worker {
-    pub(crate) ticks: Rc<Ticks>,
+    pub(crate) ticks: Rc<TickClock>,
     index: usize,
-    in_force: Arc<InForce>,
-    plan: RefCell<Rc<Plan>>,
+    active: Arc<ActiveConfig>,
+    plan: RefCell<Rc<WorkerConfig>>,
     /// Those of the plan, in its order.
-    entrances: RefCell<Vec<Rc<Entrance>>>,
+    listeners: RefCell<Vec<Rc<WorkerListener>>>,
     metrics: Arc<ProxyMetrics>,
     connection_slots: Arc<Semaphore>,
     client_slots: Option<Arc<ClientSlots>>,
     connections: RefCell<HashMap<u64, Rc<Connection>>>,
-    next_connection: Cell<u64>,
+    next_id: Cell<u64>,
     draining: Cell<bool>,
     drained: Notify,
     accepted: Notify,
-    pub(crate) memory_watch: MemoryWatch,
+    pub(crate) memory_sampler: MemorySampler,
     /// Requests in flight that began at critical memory pressure, without tunnels.
-    pub(crate) guaranteed: Cell<u64>,
+    pub(crate) guaranteed_in_flight: Cell<u64>,
     rng: RefCell<SmallRng>,
-    names: RequestNames,
-    dates: Dates,
-    turns: Turns,
+    request_ids: CorrelationIds,
+    dates: DateCache,
+    round_robin: SplitBalancer,
 }
 
 impl Worker {
-    pub(crate) fn new(in_force: Arc<InForce>, index: usize) -> Self {
-        let ticks = Rc::<Ticks>::default();
-        let plan = Rc::new(Plan::new(&in_force, index, &ticks, &[]));
+    pub(crate) fn new(active: Arc<ActiveConfig>, index: usize) -> Self {
+        let ticks = Rc::<TickClock>::default();
+        let plan = Rc::new(WorkerConfig::new(&active, index, &ticks, &[]));
         plan.shared.apply_memory_budget();
         Self {
             metrics: Arc::clone(plan.shared.metrics()),
             connection_slots: Arc::clone(plan.shared.connection_slots()),
             client_slots: plan.shared.client_slots().cloned(),
-            entrances: RefCell::new(Entrance::follow(&[], &plan, &plan)),
+            listeners: RefCell::new(WorkerListener::reconcile(&[], &plan, &plan)),
             plan: RefCell::new(plan),
-            in_force,
+            active,
             ticks,
             index,
             connections: RefCell::default(),
-            next_connection: Cell::new(0),
+            next_id: Cell::new(0),
             draining: Cell::new(false),
             drained: Notify::new(),
             accepted: Notify::new(),
-            memory_watch: MemoryWatch::default(),
-            guaranteed: Cell::new(0),
+            memory_sampler: MemorySampler::default(),
+            guaranteed_in_flight: Cell::new(0),
             rng: RefCell::new(SmallRng::from_os_rng()),
-            names: RequestNames::default(),
-            dates: Dates::default(),
-            turns: Turns::default(),
+            request_ids: CorrelationIds::default(),
+            dates: DateCache::default(),
+            round_robin: SplitBalancer::default(),
         }
     }
 
     /// The next heartbeat: connections that do not move as `allowed` are closed.
-    pub(crate) fn beat(&self, allowed: &Allowed) {
+    pub(crate) fn tick(&self, timeouts: &TimeoutTicks) {
         self.ticks.advance();
         let connections = self.connections.borrow();
         connections
             .values()
-            .for_each(|connection| connection.check(allowed));
+            .for_each(|connection| connection.check_timeouts(timeouts));
     }
 
     /// Has every connection finish what is in flight, and waits for that, at most as long as `patience`. Returns how many
     /// are left.
-    pub(crate) async fn drain(&self, patience: Duration) -> usize {
+    pub(crate) async fn drain(&self, timeout: Duration) -> usize {
         self.draining.set(true);
         self.signal_all(Signal::Drain);
         if !self.connections.borrow().is_empty() {
-            let _ = tokio::time::timeout(patience, self.drained.notified()).await;
+            let _ = tokio::time::timeout(timeout, self.drained.notified()).await;
         }
         self.connections.borrow().len()
     }
 
     /// Tells of every change of what is in force from now on.
-    pub(crate) fn changes(&self) -> watch::Receiver<()> {
-        self.in_force.changes()
+    pub(crate) fn config_changes(&self) -> watch::Receiver<()> {
+        self.active.changes()
     }
 
     /// Tells every connection.
@@ -126,7 +126,7 @@ impl Worker {
     }
 
     /// Waits until at least one connection is open.
-    pub(crate) async fn has_connections(&self) {
+    pub(crate) async fn wait_for_connection(&self) {
         if self.connections.borrow().is_empty() {
             self.accepted.notified().await;
         }
@@ -138,7 +138,7 @@ impl Worker {
 
     /// Reports a step that may buffer data. This may close any connection, including the caller's.
     pub(crate) fn count_step(&self) {
-        self.memory_watch.step(self);
+        self.memory_sampler.count_step(self);
     }
 
     /// Whether the request that has just become in flight must be rejected to stay within the memory budget.
@@ -148,64 +148,64 @@ impl Worker {
     pub(crate) fn is_overloaded(&self, wants_tunnel: impl FnOnce() -> bool) -> bool {
         self.memory().pressure() >= Pressure::Critical
             && self.shard().in_flight.get() > IN_FLIGHT_GUARANTEED
-            && (self.guaranteed.get() > IN_FLIGHT_GUARANTEED || wants_tunnel())
+            && (self.guaranteed_in_flight.get() > IN_FLIGHT_GUARANTEED || wants_tunnel())
     }
 
     /// Tells every connection that came by `entrance`.
-    pub(crate) fn signal_from(&self, entrance: &Rc<Entrance>, signal: Signal) {
-        for connection in self.connections_from(entrance) {
+    pub(crate) fn signal_listener(&self, listener: &Rc<WorkerListener>, signal: Signal) {
+        for connection in self.connections_on(listener) {
             connection.signal(signal);
         }
     }
 
     /// Ends every connection that came by `entrance`, whatever is in flight, and returns how many there were.
-    pub(crate) fn cut_from(&self, entrance: &Rc<Entrance>) -> usize {
-        let connections = self.connections_from(entrance);
-        connections.iter().for_each(|connection| connection.cut());
+    pub(crate) fn abort_listener(&self, listener: &Rc<WorkerListener>) -> usize {
+        let connections = self.connections_on(listener);
+        connections.iter().for_each(|connection| connection.abort());
         connections.len()
     }
 
-    fn connections_from(&self, entrance: &Rc<Entrance>) -> Vec<Rc<Connection>> {
+    fn connections_on(&self, listener: &Rc<WorkerListener>) -> Vec<Rc<Connection>> {
         let connections = self.connections.borrow();
         let connections = connections.values();
-        let connections = connections.filter(|connection| Rc::ptr_eq(connection.entrance(), entrance));
+        let connections = connections.filter(|connection| Rc::ptr_eq(connection.listener(), listener));
         connections.cloned().collect()
     }
 
     /// Whether clients are asked to go elsewhere with what follows.
-    pub(crate) fn winds_down(&self) -> bool {
-        self.in_force.winds_down()
+    pub(crate) fn is_winding_down(&self) -> bool {
+        self.active.is_draining()
     }
 
     /// What is in force.
-    pub(crate) fn plan(&self) -> Rc<Plan> {
+    pub(crate) fn plan(&self) -> Rc<WorkerConfig> {
         let plan = self.plan.borrow();
-        if plan.generation == self.in_force.generation() {
+        if plan.generation == self.active.generation() {
             return Rc::clone(&plan);
         }
         drop(plan);
-        self.renew()
+        self.reload_plan()
     }
 
     #[cold]
-    fn renew(&self) -> Rc<Plan> {
-        let known = Rc::clone(&self.plan.borrow());
-        let plan = Rc::new(Plan::new(
-            &self.in_force,
+    fn reload_plan(&self) -> Rc<WorkerConfig> {
+        let previous = Rc::clone(&self.plan.borrow());
+        let plan = Rc::new(WorkerConfig::new(
+            &self.active,
             self.index,
             &self.ticks,
-            &known.upstreams,
+            &previous.upstreams,
         ));
         plan.shared.apply_memory_budget();
         self.plan.replace(Rc::clone(&plan));
-        let entrances = Entrance::follow(&self.entrances.borrow(), &known, &plan);
-        self.entrances.replace(entrances);
+        let listeners = WorkerListener::reconcile(&self.listeners.borrow(), &previous, &plan);
+        self.listeners.replace(listeners);
         plan
     }
 
     /// Where connections are accepted, in the order of what is in force.
-    pub(crate) fn entrances(&self) -> Vec<Rc<Entrance>> {
-        self.entrances.borrow().clone()
+    pub(crate) fn listeners(&self) -> Vec<Rc<WorkerListener>> {
+        self.listeners.borrow().clone()
     }
 
     /// Leave to have connections, for all workers.
@@ -221,28 +221,28 @@ impl Worker {
     /// Registers a connection to `peer` that came by `entrance`, until the answer is dropped.
     pub(crate) fn register(
         self: &Rc<Self>,
-        entrance: &Rc<Entrance>,
+        listener: &Rc<WorkerListener>,
         peer: IpAddr,
         permit: OwnedSemaphorePermit,
-    ) -> Registered {
-        let id = self.next_connection.get();
-        self.next_connection.set(id.wrapping_add(1));
+    ) -> ConnectionGuard {
+        let id = self.next_id.get();
+        self.next_id.set(id.wrapping_add(1));
         let plan = self.plan();
         let config = &plan.shared.config().proxy;
-        let peer = Peer::new(peer, config);
+        let peer = ClientPeer::new(peer, config);
         let connection = Rc::new(Connection::new(
-            (Rc::clone(self), Rc::clone(entrance)),
+            (Rc::clone(self), Rc::clone(listener)),
             peer,
             config.discard_timeout,
         ));
-        if self.draining.get() || entrance.is_gone() {
+        if self.draining.get() || listener.is_removed() {
             connection.signal(Signal::Drain);
         }
         self.connections.borrow_mut().insert(id, Rc::clone(&connection));
         self.shard().connections.add(1);
         self.shard().accepted.add(1);
         self.accepted.notify_waiters();
-        Registered {
+        ConnectionGuard {
             connection,
             id,
             _permit: permit,
@@ -265,8 +265,8 @@ impl Worker {
     }
 
     /// Which of several that share the requests of a route gets the next.
-    pub(crate) fn turn(&self, split: &Split) -> Option<usize> {
-        self.turns.next(split, &mut *self.rng.borrow_mut())
+    pub(crate) fn pick_backend(&self, split: &WeightedSplit) -> Option<usize> {
+        self.round_robin.next(split, &mut *self.rng.borrow_mut())
     }
 
     /// The date of a response that begins now.
@@ -287,19 +287,19 @@ impl Worker {
     }
 
     /// A name for a request that its route wants to have one, as `generator` makes them.
-    pub(crate) fn new_name(&self, generator: IdGenerator) -> HeaderValue {
-        self.names.next(generator, &mut *self.rng.borrow_mut())
+    pub(crate) fn generate_id(&self, generator: IdGenerator) -> HeaderValue {
+        self.request_ids.next(generator, &mut *self.rng.borrow_mut())
     }
 }
 
 /// Keeps a connection in its worker's register, and its permit, for as long as it is open.
-pub(crate) struct Registered {
+pub(crate) struct ConnectionGuard {
     pub(crate) connection: Rc<Connection>,
     id: u64,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Drop for Registered {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         let worker = self.connection.worker();
         let mut connections = worker.connections.borrow_mut();

@@ -11,15 +11,15 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-use super::proxy_protocol::{self, Progress, V1_BYTES_MAX};
-use super::tls_passthrough::{self, Hello, Passthrough, read_hello};
+use super::proxy_protocol::{self, ParseStatus, V1_BYTES_MAX};
+use super::tls_passthrough::{self, ClientHello, Passthrough, read_hello};
 use crate::connection::{Connection, Signal};
-use crate::protocol::headers::forwarded::Peer;
-use crate::state::generation::Terms;
+use crate::protocol::headers::forwarded::ClientPeer;
+use crate::state::generation::ListenerOptions;
 use crate::telemetry::metrics::TransportFailure;
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
-use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, Accepted, ClientCertificate, Terminator};
+use crate::transport::tls::{ALPN_HTTP2, ALPN_HTTP11, TlsConnection, ClientCertificate, TlsTerminator};
 
 /// How long a handshake in progress may go on once the worker drains: its client's first request may be on its way, and
 /// the slowest links need no longer for what is left of it.
@@ -31,7 +31,7 @@ pub(crate) type ClientStream = Stream<TlsStream<Socket>>;
 impl ClientStream {
     /// Has the kernel forget what the client has not taken once this is dropped, and tell it so by a reset: a client
     /// that reads nothing would hold megabytes of it for minutes.
-    pub(crate) fn reset_at_end(&self) {
+    pub(crate) fn reset_on_close(&self) {
         if let Err(error) = SockRef::from(&self.socket().0).set_linger(Some(Duration::ZERO)) {
             weir_telemetry::log::debug!(%error, "failed to reset connection");
         }
@@ -40,8 +40,8 @@ impl ClientStream {
     /// Bytes that the kernel has been given and the client's has not acknowledged (TIOCOUTQ, tcp(7)); 0 when it does not
     /// say. The kernel tells of room only once a third of its buffer is free, so writes alone would not show that a slow
     /// client takes anything.
-    pub(crate) fn untaken(&self) -> u64 {
-        self.socket().untaken().unwrap_or(0)
+    pub(crate) fn unacked(&self) -> u64 {
+        self.socket().unacked_bytes().unwrap_or(0)
     }
 
     /// Holds back a partial segment until the shutdown, or for at most 200 ms (`TCP_CORK`, tcp(7)).
@@ -60,12 +60,12 @@ impl ClientStream {
 
     /// Whether the client may speak HTTP/2, or else HTTP/1: over TLS it keeps to what was agreed on (RFC 7301 §3.2,
     /// RFC 9113 §3.2), if it asked for anything.
-    pub(crate) fn allows(&self, http2: bool) -> bool {
-        let agreed = match self {
+    pub(crate) fn alpn_allows(&self, http2: bool) -> bool {
+        let negotiated = match self {
             Self::Plain(_) => None,
             Self::Tls(stream) => stream.get_ref().1.alpn_protocol(),
         };
-        agreed.is_none_or(|agreed| agreed == if http2 { ALPN_HTTP2 } else { ALPN_HTTP11 })
+        negotiated.is_none_or(|negotiated| negotiated == if http2 { ALPN_HTTP2 } else { ALPN_HTTP11 })
     }
 }
 
@@ -80,26 +80,26 @@ pub(crate) enum Established {
 pub(crate) async fn establish(
     connection: &Connection,
     stream: TcpStream,
-    terms: &Terms,
+    options: &ListenerOptions,
 ) -> Option<Established> {
-    if terms.tls.is_none() && !terms.proxy_protocol && !terms.has_passthrough {
+    if options.tls.is_none() && !options.proxy_protocol && !options.has_passthrough {
         return Some(Established::Http(ClientStream::Plain(Socket(stream))));
     }
     // Boxed, so that plain connections carry none of it.
-    let work = Box::pin(prepare(connection, stream, terms));
+    let work = Box::pin(negotiate(connection, stream, options));
     let Some(prepared) = unless_closed(connection, work).await else {
         // It took too long, or the node stops.
         let shard = connection.worker().shard();
-        if terms.tls.is_some() {
+        if options.tls.is_some() {
             shard.transport_failed(TransportFailure::TlsHandshake);
-        } else if terms.proxy_protocol {
+        } else if options.proxy_protocol {
             shard.transport_failed(TransportFailure::ProxyHeader);
         }
         return None;
     };
     match prepared {
         Ok((stream, peer)) => {
-            connection.establish(peer);
+            connection.set_peer(peer);
             Some(stream)
         }
         Err((failure, error)) => {
@@ -111,32 +111,32 @@ pub(crate) async fn establish(
     }
 }
 
-async fn prepare(
+async fn negotiate(
     connection: &Connection,
     mut stream: TcpStream,
-    terms: &Terms,
-) -> Result<(Established, Peer), (TransportFailure, io::Error)> {
+    options: &ListenerOptions,
+) -> Result<(Established, ClientPeer), (TransportFailure, io::Error)> {
     let mut address = connection.peer().address;
-    let mut is_named = true;
-    if terms.proxy_protocol {
-        if !connection.peer().trusted {
+    let mut has_client = true;
+    if options.proxy_protocol {
+        if !connection.peer().is_trusted {
             let error = io::Error::new(io::ErrorKind::PermissionDenied, "peer is not a trusted proxy");
             return Err((TransportFailure::ProxyHeader, error));
         }
         let client = read_proxy_header(&mut stream).await;
         let client = client.map_err(|error| (TransportFailure::ProxyHeader, error))?;
-        is_named = client.is_some();
+        has_client = client.is_some();
         address = client.map_or(address, |client| client.ip());
     }
-    let peer = Peer::new(address, &connection.plan().shared.config().proxy);
-    let peer = if is_named { peer } else { peer.untrusted() };
+    let peer = ClientPeer::new(address, &connection.plan().shared.config().proxy);
+    let peer = if has_client { peer } else { peer.into_untrusted() };
     let failed = |error| (TransportFailure::TlsHandshake, error);
     let mut hello = None;
-    if terms.has_passthrough {
+    if options.has_passthrough {
         hello = read_hello(&mut stream).await.map_err(failed)?;
     }
     if let Some(hello) = &mut hello
-        && let Some(target) = tls_passthrough::target(connection, hello, peer.address)
+        && let Some(target) = tls_passthrough::find_target(connection, hello, peer.address)
     {
         let passthrough = Passthrough {
             client: stream,
@@ -145,7 +145,7 @@ async fn prepare(
         };
         return Ok((Established::Passthrough(Box::new(passthrough)), peer));
     }
-    match &terms.tls {
+    match &options.tls {
         None if hello.is_some() => Err(failed(io::Error::other(
             "no passthrough route has this server name",
         ))),
@@ -153,21 +153,21 @@ async fn prepare(
         Some(terminator) => {
             let (stream, certificate) = handshake(terminator, stream, hello).await.map_err(failed)?;
             connection.worker().shard().tls_handshakes.add(1);
-            Ok((Established::Http(stream), peer.over_tls(certificate)))
+            Ok((Established::Http(stream), peer.with_tls(certificate)))
         }
     }
 }
 
 async fn handshake(
-    terminator: &Terminator,
+    terminator: &TlsTerminator,
     mut stream: TcpStream,
-    hello: Option<Hello>,
+    hello: Option<ClientHello>,
 ) -> io::Result<(ClientStream, ClientCertificate)> {
     let hello = match hello {
         Some(hello) => Some(hello.accept(&mut stream).await?),
         None => None,
     };
-    let Accepted { stream, certificate } = terminator
+    let TlsConnection { stream, certificate } = terminator
         .accept(Socket(stream), hello)
         .await
         .map_err(weir_tls::explain_io)?;
@@ -185,9 +185,9 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         let seen = header.get(..filled + peeked).unwrap_or_default();
-        let progress = proxy_protocol::read(seen);
+        let progress = proxy_protocol::parse_partial(seen);
         let progress = progress.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        if let Progress::Complete { client, length } = progress {
+        if let ParseStatus::Complete { client, length } = progress {
             skip(stream, length.saturating_sub(filled)).await?;
             return Ok(client);
         }
@@ -201,9 +201,9 @@ async fn read_proxy_header(stream: &mut TcpStream) -> io::Result<Option<SocketAd
 /// Reads `bytes` bytes that say nothing.
 async fn skip(stream: &mut TcpStream, mut bytes: usize) -> io::Result<()> {
     const READ_BYTES: usize = 512;
-    let mut space = [0; READ_BYTES];
+    let mut buffer = [0; READ_BYTES];
     while bytes > 0 {
-        let part = space.get_mut(..bytes.min(READ_BYTES)).unwrap_or_default();
+        let part = buffer.get_mut(..bytes.min(READ_BYTES)).unwrap_or_default();
         bytes -= stream.read_exact(part).await?;
     }
     Ok(())
@@ -215,20 +215,20 @@ async fn unless_closed<F: Future>(connection: &Connection, work: F) -> Option<F:
         // What has been received is worked off before a signal is heeded.
         biased;
         done = work => Some(done),
-        () = closed(connection) => None,
+        () = wait_for_close(connection) => None,
     }
 }
 
 /// Ends when the worker closes the connection: at once, or a while after it begins to drain.
-async fn closed(connection: &Connection) {
-    if signalled(connection, Signal::Drain).await == Signal::Drain {
-        let _ = tokio::time::timeout(DRAIN_GRACE, signalled(connection, Signal::Expire)).await;
+async fn wait_for_close(connection: &Connection) {
+    if wait_for_signal(connection, Signal::Drain).await == Signal::Drain {
+        let _ = tokio::time::timeout(DRAIN_GRACE, wait_for_signal(connection, Signal::Close)).await;
     }
 }
 
-async fn signalled(connection: &Connection, least: Signal) -> Signal {
-    poll_fn(|cx| match connection.attend(cx) {
-        signal if signal >= least => Poll::Ready(signal),
+async fn wait_for_signal(connection: &Connection, minimum: Signal) -> Signal {
+    poll_fn(|cx| match connection.poll_signal(cx) {
+        signal if signal >= minimum => Poll::Ready(signal),
         _ => Poll::Pending,
     })
     .await

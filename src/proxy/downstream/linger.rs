@@ -10,18 +10,18 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWriteExt as _, ReadBuf};
 use tokio::time::timeout;
 
-use super::preface::Prefixed;
+use super::preface::PrefixedStream;
 use crate::connection::{Connection, Signal};
 
 const READ_BYTES: usize = 16 * 1024;
 /// A client that is still reading from its receive buffer sends window updates more often than this.
-const QUIET: Duration = Duration::from_secs(1);
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
 /// Ends our side, and discards what the other still sends until it ends its own: to close with unread bytes would reset the
 /// connection, and take the response from a client that has not read it (RFC 9112 §9.6). The worker's heartbeat bounds the
 /// time.
-pub(crate) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Result<()> {
-    connection.ledger().linger();
+pub(crate) async fn linger(connection: &Connection, mut io: PrefixedStream) -> io::Result<()> {
+    connection.io_state().start_lingering();
     io.shutdown().await?;
     poll_fn(|cx| poll_discard(&mut io, cx)).await;
     Ok(())
@@ -29,19 +29,19 @@ pub(crate) async fn linger(connection: &Connection, mut io: Prefixed) -> io::Res
 
 /// Keeps a connection open after its last write, until the client closes it or has acknowledged everything and gone quiet.
 /// A WINDOW_UPDATE or a pipelined request that reaches a closed socket resets the connection and destroys the rest of the response.
-pub(crate) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
-    let ledger = connection.ledger();
+pub(crate) async fn await_delivery(connection: &Connection, mut io: PrefixedStream) {
+    let io_state = connection.io_state();
     loop {
-        let (reads, untaken) = (ledger.reads(), io.untaken());
-        if untaken > 0 {
+        let (reads, unacked) = (io_state.reads(), io.unacked());
+        if unacked > 0 {
             // The heartbeat applies `send_timeout`.
-            ledger.block(untaken);
+            io_state.set_blocked(unacked);
         }
-        let closed = poll_fn(|cx| match connection.attend(cx) {
-            Signal::Expire => Poll::Ready(()),
+        let closed = poll_fn(|cx| match connection.poll_signal(cx) {
+            Signal::Close => Poll::Ready(()),
             _ => poll_discard(&mut io, cx),
         });
-        if timeout(QUIET, closed).await.is_ok() || (untaken == 0 && ledger.reads() == reads) {
+        if timeout(QUIET_PERIOD, closed).await.is_ok() || (unacked == 0 && io_state.reads() == reads) {
             return;
         }
     }
@@ -51,8 +51,8 @@ pub(crate) async fn await_delivery(connection: &Connection, mut io: Prefixed) {
 #[inline(never)]
 fn poll_discard<T: AsyncRead + Unpin>(io: &mut T, cx: &mut Context<'_>) -> Poll<()> {
     loop {
-        let mut space = [MaybeUninit::uninit(); READ_BYTES];
-        let mut read = ReadBuf::uninit(&mut space);
+        let mut buffer = [MaybeUninit::uninit(); READ_BYTES];
+        let mut read = ReadBuf::uninit(&mut buffer);
         let polled = ready!(Pin::new(&mut *io).poll_read(cx, &mut read));
         if polled.is_err() || read.filled().is_empty() {
             return Poll::Ready(());

@@ -12,44 +12,44 @@ use tokio::io::{AsyncRead, ReadBuf};
 use super::handshake::ClientStream;
 use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
-use crate::protocol::http1::Unread;
+use crate::protocol::http1::ReadBuffer;
 use crate::transport::write_through::write_through;
 
 /// The first bytes of an HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Reads until the HTTP version is known. Returns `None` if the client or the worker closes the connection first.
-pub(crate) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<Prefixed> {
-    if poll_fn(|cx| Poll::Ready(connection.attend(cx))).await == Signal::Drain {
+pub(crate) async fn read_preface(connection: &Connection, mut stream: ClientStream) -> Option<PrefixedStream> {
+    if poll_fn(|cx| Poll::Ready(connection.poll_signal(cx))).await == Signal::Drain {
         // The runtime must poll its sockets to find the request of a client that was just accepted.
         tokio::task::yield_now().await;
     }
-    let mut unread = Unread::for_requests();
+    let mut input = ReadBuffer::for_requests();
     let is_read = poll_fn(
-        |cx| match (poll_preface(&mut unread, &mut stream, cx), connection.attend(cx)) {
+        |cx| match (poll_preface(&mut input, &mut stream, cx), connection.poll_signal(cx)) {
             (Poll::Ready(is_read), _) => Poll::Ready(is_read),
-            (Poll::Pending, Signal::Expire) => Poll::Ready(false),
-            (Poll::Pending, Signal::Drain) if unread.bytes.is_empty() => Poll::Ready(false),
+            (Poll::Pending, Signal::Close) => Poll::Ready(false),
+            (Poll::Pending, Signal::Drain) if input.bytes.is_empty() => Poll::Ready(false),
             (Poll::Pending, _) => Poll::Pending,
         },
     );
-    if !is_read.await || !stream.allows(unread.bytes.starts_with(PREFACE)) {
+    if !is_read.await || !stream.alpn_allows(input.bytes.starts_with(PREFACE)) {
         return None;
     }
-    let prefix = Some(Box::new(unread.bytes.split()));
-    unread.end_message();
-    let ledger = Arc::clone(connection.ledger());
-    Some(Prefixed {
+    let prefix = Some(Box::new(input.bytes.split()));
+    input.end_message();
+    let io_state = Arc::clone(connection.io_state());
+    Some(PrefixedStream {
         prefix,
         stream,
-        ledger,
+        io_state,
     })
 }
 
 /// Reads until the bytes contain the preface or differ from it. Returns false if the stream ends first.
-fn poll_preface(unread: &mut Unread, stream: &mut ClientStream, cx: &mut Context<'_>) -> Poll<bool> {
-    while unread.bytes.len() < PREFACE.len() && PREFACE.starts_with(&unread.bytes) {
-        if matches!(ready!(unread.poll_fill(stream, cx)), Ok(0) | Err(_)) {
+fn poll_preface(input: &mut ReadBuffer, stream: &mut ClientStream, cx: &mut Context<'_>) -> Poll<bool> {
+    while input.bytes.len() < PREFACE.len() && PREFACE.starts_with(&input.bytes) {
+        if matches!(ready!(input.poll_fill(stream, cx)), Ok(0) | Err(_)) {
             return Poll::Ready(false);
         }
     }
@@ -57,14 +57,14 @@ fn poll_preface(unread: &mut Unread, stream: &mut ClientStream, cx: &mut Context
 }
 
 /// A stream, preceded by the bytes that were read to detect its HTTP version.
-pub(crate) struct Prefixed {
+pub(crate) struct PrefixedStream {
     /// `None` once it has been read again.
     prefix: Option<Box<BytesMut>>,
     stream: ClientStream,
-    ledger: Arc<ConnectionIo>,
+    io_state: Arc<ConnectionIo>,
 }
 
-impl Prefixed {
+impl PrefixedStream {
     /// Returns whether the client uses HTTP/2. Only valid before the first read.
     pub(crate) fn is_http2(&self) -> bool {
         self.prefix
@@ -81,8 +81,8 @@ impl Prefixed {
     }
 
     /// Bytes written that the client has not acknowledged.
-    pub(crate) fn untaken(&self) -> u64 {
-        self.stream.untaken()
+    pub(crate) fn unacked(&self) -> u64 {
+        self.stream.unacked()
     }
 
     /// See [`ClientStream::cork_until_shutdown`].
@@ -90,24 +90,24 @@ impl Prefixed {
         self.stream.cork_until_shutdown();
     }
 
-    fn wrote(&self, polled: &Poll<io::Result<usize>>) {
+    fn record_write(&self, polled: &Poll<io::Result<usize>>) {
         match polled {
-            Poll::Ready(Ok(bytes)) => self.ledger.count_write(*bytes),
+            Poll::Ready(Ok(bytes)) => self.io_state.count_write(*bytes),
             Poll::Ready(Err(_)) => {}
-            Poll::Pending => self.ledger.block(self.stream.untaken()),
+            Poll::Pending => self.io_state.set_blocked(self.stream.unacked()),
         }
     }
 }
 
-impl Drop for Prefixed {
+impl Drop for PrefixedStream {
     fn drop(&mut self) {
-        if self.ledger.is_cut() {
-            self.stream.reset_at_end();
+        if self.io_state.is_aborted() {
+            self.stream.reset_on_close();
         }
     }
 }
 
-impl AsyncRead for Prefixed {
+impl AsyncRead for PrefixedStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -116,7 +116,7 @@ impl AsyncRead for Prefixed {
         let Some(prefix) = &mut self.prefix else {
             let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
             if polled.is_ready() {
-                self.ledger.count_read();
+                self.io_state.count_read();
             }
             return polled;
         };
@@ -128,4 +128,4 @@ impl AsyncRead for Prefixed {
     }
 }
 
-write_through!(impl[] for Prefixed, to stream, telling wrote);
+write_through!(impl[] for PrefixedStream, to stream, telling record_write);

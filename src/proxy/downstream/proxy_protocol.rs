@@ -12,18 +12,18 @@ pub const HEADER_BYTES_MAX: usize = V2_FIXED_BYTES + u16::MAX as usize;
 
 /// Longest version 1 line with its line end (§2.1).
 pub(crate) const V1_BYTES_MAX: usize = 107;
-const V1_START: &[u8] = b"PROXY ";
+const V1_PREFIX: &[u8] = b"PROXY ";
 /// What a version 2 header starts with (§2.2).
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The signature, the version and command, the family, and the length of the rest.
 const V2_FIXED_BYTES: usize = 16;
 /// Two addresses and two ports of either kind (§2.2).
-const V4_BYTES: usize = 12;
-const V6_BYTES: usize = 36;
+const V4_ADDRESS_BYTES: usize = 12;
+const V6_ADDRESS_BYTES: usize = 36;
 
 /// What the bytes received so far say.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Progress {
+pub enum ParseStatus {
     /// A whole header.
     Complete {
         /// Whose connection it is; `None` where that is the socket's own: the balancer itself (`LOCAL`), or a client that
@@ -54,19 +54,19 @@ pub enum ProxyHeaderError {
 ///
 /// # Errors
 /// [`ProxyHeaderError`] as soon as no more bytes can make it a header.
-pub fn parse(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
-    Ok(match read(bytes)? {
-        Progress::Complete { length, .. } if length > bytes.len() => Progress::Partial,
+pub fn parse(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
+    Ok(match parse_partial(bytes)? {
+        ParseStatus::Complete { length, .. } if length > bytes.len() => ParseStatus::Partial,
         progress => progress,
     })
 }
 
 /// The same, but complete as soon as the client is known, which takes no more than [`V1_BYTES_MAX`] bytes: those of its
 /// length that have not come are extensions.
-pub(crate) fn read(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
-    if begins(bytes, V2_SIGNATURE) {
+pub(crate) fn parse_partial(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
+    if matches_prefix(bytes, V2_SIGNATURE) {
         parse_v2(bytes)
-    } else if begins(bytes, V1_START) {
+    } else if matches_prefix(bytes, V1_PREFIX) {
         parse_v1(bytes)
     } else {
         Err(ProxyHeaderError::NotOne)
@@ -74,26 +74,26 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
 }
 
 /// Whether `bytes` and `start` agree as far as both go.
-fn begins(bytes: &[u8], start: &[u8]) -> bool {
+fn matches_prefix(bytes: &[u8], start: &[u8]) -> bool {
     bytes.iter().zip(start).all(|(a, b)| a == b)
 }
 
-fn parse_v1(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
+fn parse_v1(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     const MALFORMED: ProxyHeaderError = ProxyHeaderError::Malformed(1);
     let within = bytes.get(..V1_BYTES_MAX).unwrap_or(bytes);
     let Some(end) = within.iter().position(|&b| b == b'\n') else {
-        let whole = within.len() == V1_BYTES_MAX;
-        return if whole {
+        let is_full = within.len() == V1_BYTES_MAX;
+        return if is_full {
             Err(ProxyHeaderError::TooLong)
         } else {
-            Ok(Progress::Partial)
+            Ok(ParseStatus::Partial)
         };
     };
-    let line = within.get(V1_START.len()..end).unwrap_or_default();
+    let line = within.get(V1_PREFIX.len()..end).unwrap_or_default();
     let line = line.strip_suffix(b"\r").ok_or(MALFORMED)?;
     let line = std::str::from_utf8(line).map_err(|_| MALFORMED)?;
     let client = v1_client(line).ok_or(MALFORMED)?;
-    Ok(Progress::Complete {
+    Ok(ParseStatus::Complete {
         client,
         length: end + 1,
     })
@@ -133,10 +133,10 @@ fn v1_port(text: &str) -> Option<u16> {
     (digits && plain).then(|| text.parse().ok()).flatten()
 }
 
-fn parse_v2(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
+fn parse_v2(bytes: &[u8]) -> Result<ParseStatus, ProxyHeaderError> {
     const MALFORMED: ProxyHeaderError = ProxyHeaderError::Malformed(2);
     let Some((fixed, rest)) = bytes.split_first_chunk::<V2_FIXED_BYTES>() else {
-        return Ok(Progress::Partial);
+        return Ok(ParseStatus::Partial);
     };
     let [.., command, family, high, low] = *fixed;
     let is_local = match command {
@@ -150,8 +150,8 @@ fn parse_v2(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
         _ if is_local => None,
         // Unspecified, and Unix sockets: no address that anybody could be known by.
         0x00 | 0x31 => None,
-        0x11 if declared < V4_BYTES => return Err(MALFORMED),
-        0x21 if declared < V6_BYTES => return Err(MALFORMED),
+        0x11 if declared < V4_ADDRESS_BYTES => return Err(MALFORMED),
+        0x21 if declared < V6_ADDRESS_BYTES => return Err(MALFORMED),
         0x11 | 0x21 => {
             let client = if family == 0x11 {
                 v4_client(rest)
@@ -159,13 +159,13 @@ fn parse_v2(bytes: &[u8]) -> Result<Progress, ProxyHeaderError> {
                 v6_client(rest)
             };
             if client.is_none() {
-                return Ok(Progress::Partial);
+                return Ok(ParseStatus::Partial);
             }
             client
         }
         _ => return Err(MALFORMED),
     };
-    Ok(Progress::Complete {
+    Ok(ParseStatus::Complete {
         client,
         length: V2_FIXED_BYTES + declared,
     })
@@ -196,9 +196,9 @@ mod tests {
 
     use super::*;
 
-    fn complete(client: Option<&str>, length: usize) -> Result<Progress, ProxyHeaderError> {
+    fn complete(client: Option<&str>, length: usize) -> Result<ParseStatus, ProxyHeaderError> {
         let client = client.map(|text| text.parse().unwrap());
-        Ok(Progress::Complete { client, length })
+        Ok(ParseStatus::Complete { client, length })
     }
 
     fn v2(command: u8, family: u8, body: &[u8]) -> Vec<u8> {
@@ -342,17 +342,17 @@ mod tests {
     fn the_client_is_known_before_extensions_have_come() {
         let largest = v2(0x21, 0x21, &[0; u16::MAX as usize]);
         let known = complete(Some("[::]:0"), HEADER_BYTES_MAX);
-        assert_eq!(read(&largest[..V2_FIXED_BYTES + V6_BYTES]), known);
+        assert_eq!(parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES]), known);
         assert_eq!(
-            read(&largest[..V2_FIXED_BYTES + V6_BYTES - 1]),
-            Ok(Progress::Partial)
+            parse_partial(&largest[..V2_FIXED_BYTES + V6_ADDRESS_BYTES - 1]),
+            Ok(ParseStatus::Partial)
         );
-        assert_eq!(parse(&largest[..HEADER_BYTES_MAX - 1]), Ok(Progress::Partial));
+        assert_eq!(parse(&largest[..HEADER_BYTES_MAX - 1]), Ok(ParseStatus::Partial));
         assert_eq!(parse(&largest), known);
     }
 
     /// Bytes that come near a header.
-    fn near() -> impl Strategy<Value = Vec<u8>> {
+    fn header_like_bytes() -> impl Strategy<Value = Vec<u8>> {
         let v1 = "PROXY (TCP4|TCP6|UNKNOWN|X) ?[0-9a-f.: ]{0,40}(\r\n|\n|)[ -~]{0,90}"
             .prop_map(String::into_bytes);
         let body = prop::collection::vec(any::<u8>(), 0..600);
@@ -363,21 +363,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_header_reads_the_same_however_it_is_cut(bytes in near()) {
-            let whole = parse(&bytes);
+        fn a_header_reads_the_same_however_it_is_cut(bytes in header_like_bytes()) {
+            let is_full = parse(&bytes);
             for end in 0..=bytes.len() {
                 let part = parse(&bytes[..end]);
-                match whole {
-                    Ok(Progress::Complete { length, .. }) if end >= length => prop_assert_eq!(part, whole),
-                    Ok(_) => prop_assert_eq!(part, Ok(Progress::Partial)),
-                    Err(_) => prop_assert!(part == whole || part == Ok(Progress::Partial)),
+                match is_full {
+                    Ok(ParseStatus::Complete { length, .. }) if end >= length => prop_assert_eq!(part, is_full),
+                    Ok(_) => prop_assert_eq!(part, Ok(ParseStatus::Partial)),
+                    Err(_) => prop_assert!(part == is_full || part == Ok(ParseStatus::Partial)),
                 }
             }
-            if let Ok(Progress::Complete { length, .. }) = whole {
+            if let Ok(ParseStatus::Complete { length, .. }) = is_full {
                 prop_assert!(length <= HEADER_BYTES_MAX);
             }
             if bytes.len() >= V1_BYTES_MAX {
-                prop_assert!(read(&bytes) != Ok(Progress::Partial));
+                prop_assert!(parse_partial(&bytes) != Ok(ParseStatus::Partial));
             }
         }
     }

@@ -10,31 +10,31 @@ use tokio::net::TcpStream;
 use weir_config::ProxyConfig;
 
 use super::handshake::{Established, establish};
-use super::http1::Client;
-use super::http2::{Ended, Http2};
+use super::http1::Http1Connection;
+use super::http2::{Shutdown, Http2Connection};
 use super::linger::await_delivery;
 use super::preface::read_preface;
 use super::tls_passthrough::relay;
-use crate::connection::worker::Registered;
+use crate::connection::worker::ConnectionGuard;
 use crate::connection::{Connection, Signal};
 use crate::protocol::http1::Limits;
 use crate::runtime::deferred::boxed;
 use crate::state::connection_limit::ClientSlot;
-use crate::state::generation::Terms;
+use crate::state::generation::ListenerOptions;
 
 /// Serves a connection from its first byte to its last.
 ///
 /// The future holds only the state that each HTTP/1 request uses. Everything else is boxed.
-pub(crate) fn serve(registered: Registered, stream: TcpStream, terms: Rc<Terms>) -> impl Future<Output = ()> {
-    let opening = Box::pin(open(Rc::clone(&registered.connection), stream, terms));
+pub(crate) fn serve(guard: ConnectionGuard, stream: TcpStream, options: Rc<ListenerOptions>) -> impl Future<Output = ()> {
+    let opening = Box::pin(open(Rc::clone(&guard.connection), stream, options));
     async move {
-        let connection = &registered.connection;
+        let connection = &guard.connection;
         let Some((client, _slot)) = opening.await else {
             return;
         };
         let mut http = pin!(client.serve());
-        let ended = poll_fn(|cx| match connection.attend(cx) {
-            Signal::Expire => Poll::Ready(Ok(())),
+        let ended = poll_fn(|cx| match connection.poll_signal(cx) {
+            Signal::Close => Poll::Ready(Ok(())),
             _ => http.as_mut().poll(cx),
         });
         if let Err(error) = ended.await {
@@ -52,11 +52,11 @@ fn log_failure(error: &io::Error) {
 async fn open(
     connection: Rc<Connection>,
     stream: TcpStream,
-    terms: Rc<Terms>,
-) -> Option<(Client, Option<ClientSlot>)> {
-    let established = establish(&connection, stream, &terms).await?;
-    let Some(slot) = connection.slot() else {
-        connection.worker().shard().connections_refused.add(1);
+    options: Rc<ListenerOptions>,
+) -> Option<(Http1Connection, Option<ClientSlot>)> {
+    let established = establish(&connection, stream, &options).await?;
+    let Some(slot) = connection.take_client_slot() else {
+        connection.worker().shard().connections_rejected.add(1);
         return None;
     };
     let stream = match established {
@@ -71,12 +71,12 @@ async fn open(
     let plan = connection.plan();
     let config = &plan.shared.config().proxy;
     if !io.is_http2() {
-        return Some((Client::new(&connection, io, request_limits(config)), slot));
+        return Some((Http1Connection::new(&connection, io, request_limits(config)), slot));
     }
-    connection.note_http2();
-    let http = Http2::new(&connection, io, config);
+    connection.set_http2();
+    let http = Http2Connection::new(&connection, io, config);
     drop(plan);
-    drive(&connection, http).await;
+    serve_http2(&connection, http).await;
     None
 }
 
@@ -90,31 +90,31 @@ fn request_limits(config: &ProxyConfig) -> Limits {
 }
 
 /// Polls `http` to its end, and passes on the worker's signals.
-async fn drive(connection: &Connection, mut http: Http2) {
+async fn serve_http2(connection: &Connection, mut http: Http2Connection) {
     let mut draining = false;
     let ended = poll_fn(|cx| {
-        if connection.ledger().is_cut() {
-            return Poll::Ready(Ended::Abruptly);
+        if connection.io_state().is_aborted() {
+            return Poll::Ready(Shutdown::Abrupt);
         }
         // The connection first: a request that has already arrived is in flight.
         if let Poll::Ready(ended) = Pin::new(&mut http).poll(cx) {
             return Poll::Ready(ended);
         }
-        match connection.attend(cx) {
+        match connection.poll_signal(cx) {
             Signal::WindDown | Signal::Drain if !draining => {
                 draining = true;
                 http.drain();
                 Pin::new(&mut http).poll(cx)
             }
-            Signal::Expire => Poll::Ready(Ended::Abruptly),
+            Signal::Close => Poll::Ready(Shutdown::Abrupt),
             _ => Poll::Pending,
         }
     });
-    if ended.await == Ended::Gracefully
+    if ended.await == Shutdown::Graceful
         && let Some(io) = http.into_transport()
     {
         boxed(await_delivery(connection, io)).await;
         // A shutdown waits for the bodies that were received but not yet forwarded.
-        connection.uploads().finished().await;
+        connection.uploads().wait_idle().await;
     }
 }

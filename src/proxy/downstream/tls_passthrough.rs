@@ -13,20 +13,20 @@ use tokio_rustls::rustls::server::{Accepted, Acceptor};
 use weir_config::UrlScheme;
 use weir_tls::{HelloReader, HelloState};
 
-use crate::connection::{Connection, InFlight, Signal, Tunnel};
-use crate::route::Wanted;
-use crate::telemetry::metrics::Outcome;
+use crate::connection::{Connection, RequestGuard, Signal, Tunnel};
+use crate::route::MatchInput;
+use crate::telemetry::metrics::AccessOutcome;
 use crate::transport::write_through::write_through;
-use crate::upstream::{Sorted, Upstream};
+use crate::upstream::{HashInput, Upstream};
 
 /// The content type of a handshake record (RFC 8446 §5.1). No HTTP request starts with it.
-const HANDSHAKE: u8 = 22;
+const HANDSHAKE_RECORD: u8 = 22;
 
 /// Several times a ClientHello with post-quantum key shares and a session ticket.
 const HELLO_BYTES_MAX: usize = 32 << 10;
 
 /// The start of a TLS connection.
-pub(crate) struct Hello {
+pub(crate) struct ClientHello {
     server_name: Option<String>,
     /// Everything that was read, which may include early data.
     pub(crate) bytes: Vec<u8>,
@@ -36,20 +36,20 @@ pub(crate) struct Hello {
 pub(crate) struct Passthrough {
     pub(crate) client: TcpStream,
     pub(crate) hello: Vec<u8>,
-    pub(crate) target: Target,
+    pub(crate) target: PassthroughTarget,
 }
 
 /// The decision of a passthrough route.
-pub(crate) enum Target {
+pub(crate) enum PassthroughTarget {
     Upstream(Rc<Upstream>),
     /// By `ip_restriction`.
     Denied,
 }
 
 /// Reads the ClientHello. Returns `None`, and consumes nothing, if the client does not speak TLS.
-pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hello>> {
+pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<ClientHello>> {
     let mut first = [0];
-    if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
+    if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE_RECORD] {
         return Ok(None);
     }
     let (mut reader, mut bytes) = (HelloReader::default(), Vec::new());
@@ -63,7 +63,7 @@ pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hell
             HelloState::Invalid => None,
             HelloState::Complete(name) => name,
         };
-        return Ok(Some(Hello { server_name, bytes }));
+        return Ok(Some(ClientHello { server_name, bytes }));
     }
     Err(io::Error::new(
         io::ErrorKind::InvalidData,
@@ -71,7 +71,7 @@ pub(crate) async fn read_hello(stream: &mut TcpStream) -> io::Result<Option<Hell
     ))
 }
 
-impl Hello {
+impl ClientHello {
     /// Hands the hello to rustls, for termination. If rustls rejects it, the client gets an alert.
     pub(crate) async fn accept(self, stream: &mut TcpStream) -> io::Result<Accepted> {
         let (mut acceptor, mut rest) = (Acceptor::default(), &*self.bytes);
@@ -91,10 +91,10 @@ impl Hello {
 }
 
 /// Routes the connection like `GET /` for its server name. `None` if that route terminates TLS, or if there is none.
-pub(crate) fn target(connection: &Connection, hello: &Hello, client: std::net::IpAddr) -> Option<Target> {
+pub(crate) fn find_target(connection: &Connection, hello: &ClientHello, client: std::net::IpAddr) -> Option<PassthroughTarget> {
     let plan = connection.plan();
-    let (route, _) = plan.shared.route(&Wanted {
-        listener: connection.entrance().place(),
+    let (route, _) = plan.shared.route(&MatchInput {
+        listener: connection.listener().index(),
         host: hello.server_name.as_deref().unwrap_or_default(),
         path: "/",
         method: &Method::GET,
@@ -104,16 +104,16 @@ pub(crate) fn target(connection: &Connection, hello: &Hello, client: std::net::I
     })?;
     let index = route.destination.upstream().filter(|_| route.tls_passthrough)?;
     Some(match route.admits_address(client) {
-        true => Target::Upstream(Rc::clone(plan.upstreams.get(index)?)),
-        false => Target::Denied,
+        true => PassthroughTarget::Upstream(Rc::clone(plan.upstreams.get(index)?)),
+        false => PassthroughTarget::Denied,
     })
 }
 
 /// Relays the connection until both sides have closed it, it is idle for `proxy.tunnel_timeout`, or the worker cuts it.
 pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough) {
     let mut relayed = pin!(connect_and_copy(connection, passthrough));
-    let ended = poll_fn(|cx| match connection.attend(cx) {
-        Signal::Expire => Poll::Ready(Ok(())),
+    let ended = poll_fn(|cx| match connection.poll_signal(cx) {
+        Signal::Close => Poll::Ready(Ok(())),
         _ => relayed.as_mut().poll(cx),
     });
     if let Err(error) = ended.await {
@@ -123,20 +123,20 @@ pub(crate) async fn relay(connection: &Rc<Connection>, passthrough: Passthrough)
 
 async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough) -> io::Result<()> {
     let count = |outcome| connection.worker().shard().tls_passthrough(outcome);
-    let Target::Upstream(upstream) = passthrough.target else {
-        count(Outcome::Denied);
+    let PassthroughTarget::Upstream(upstream) = passthrough.target else {
+        count(AccessOutcome::Denied);
         return Err(io::ErrorKind::PermissionDenied.into());
     };
     if connection.worker().is_overloaded(|| true) {
-        count(Outcome::Failed);
+        count(AccessOutcome::Failed);
         return Err(io::ErrorKind::OutOfMemory.into());
     }
     connection.become_tunnel(Tunnel {
         upstream: None,
-        _in_flight: InFlight::tunnel(connection),
+        _in_flight: RequestGuard::for_tunnel(connection),
     });
     let _tunnel = connection.take_tunnel();
-    let hash = upstream.hash(&Sorted {
+    let hash = upstream.hash(&HashInput {
         headers: &HeaderMap::new(),
         uri: &Uri::default(),
         client: connection.peer().address,
@@ -145,10 +145,10 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
     let connected = upstream.connect_tcp(hash).await;
     // A reload can now free it.
     drop(upstream);
-    count(connected.as_ref().map_or(Outcome::Failed, |_| Outcome::Allowed));
+    count(connected.as_ref().map_or(AccessOutcome::Failed, |_| AccessOutcome::Allowed));
     let mut server = connected.map_err(|error| io::Error::other(error.to_string()))?;
     server.write_all(&passthrough.hello).await?;
-    let mut client = Counted {
+    let mut client = TrackedStream {
         stream: passthrough.client,
         connection,
     };
@@ -158,28 +158,28 @@ async fn connect_and_copy(connection: &Rc<Connection>, passthrough: Passthrough)
 }
 
 /// The client's socket, which reports its activity to the idle timeout.
-struct Counted<'c> {
+struct TrackedStream<'c> {
     stream: TcpStream,
     connection: &'c Connection,
 }
 
-impl AsyncRead for Counted<'_> {
+impl AsyncRead for TrackedStream<'_> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
-        polled.map_ok(|()| self.connection.ledger().count_read())
+        polled.map_ok(|()| self.connection.io_state().count_read())
     }
 }
 
-impl Counted<'_> {
-    fn wrote(&self, polled: &Poll<io::Result<usize>>) {
+impl TrackedStream<'_> {
+    fn record_write(&self, polled: &Poll<io::Result<usize>>) {
         if let Poll::Ready(Ok(bytes)) = polled {
-            self.connection.ledger().count_write(*bytes);
+            self.connection.io_state().count_write(*bytes);
         }
     }
 }
 
-write_through!(impl[] for Counted<'_>, to stream, telling wrote);
+write_through!(impl[] for TrackedStream<'_>, to stream, telling record_write);

@@ -8,25 +8,25 @@ use weir_auth::{Caller, TokenRejection};
 use weir_core::decide::Outcome;
 use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug, truncated};
 
-use super::admission::state::Bill;
-use super::request::context::Received;
-use super::response::reply::Said;
-use crate::local_reply::Refusal;
-use crate::protocol::body::Inbound;
+use super::admission::state::RateLimitState;
+use super::request::context::RequestContext;
+use super::response::reply::ResponseOrigin;
+use crate::local_reply::Rejection;
+use crate::protocol::body::InboundBody;
 use crate::route::RouteState;
-use crate::telemetry::access_log::Verdict;
+use crate::telemetry::access_log::LimitDecision;
 
 /// Logs the arrival of a request, before it is validated.
 #[inline]
-pub(super) fn received(received: &Received<'_>, request: &Request<Inbound>) {
+pub(super) fn request_received(context: &RequestContext<'_>, request: &Request<InboundBody>) {
     if_debug(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(received),
-            client = %received.client_ip(request.headers()),
+            request_id = id(context),
+            client = %context.client_ip(request.headers()),
             method = truncated(request.method().as_str()),
             path = truncated(request.uri().path()),
-            version = ?received.version,
+            version = ?context.version,
             "request received"
         );
     });
@@ -34,9 +34,9 @@ pub(super) fn received(received: &Received<'_>, request: &Request<Inbound>) {
 
 /// Logs the result of route matching.
 #[inline]
-pub(super) fn routed(received: &Received<'_>, host: &str, route: Option<&RouteState>) {
+pub(super) fn route_matched(context: &RequestContext<'_>, host: &str, route: Option<&RouteState>) {
     if_debug(move || {
-        let request_id = id(received);
+        let request_id = id(context);
         match route {
             Some(route) => debug!(target: REQUEST_TARGET, request_id, route = route.name, "route matched"),
             None => debug!(target: REQUEST_TARGET, request_id, host = truncated(host), "no route matched"),
@@ -46,11 +46,11 @@ pub(super) fn routed(received: &Received<'_>, host: &str, route: Option<&RouteSt
 
 /// Logs the consumer that authentication found.
 #[inline]
-pub(super) fn identified(received: &Received<'_>, caller: &Caller<'_>) {
+pub(super) fn consumer_identified(context: &RequestContext<'_>, caller: &Caller<'_>) {
     if_debug(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(received),
+            request_id = id(context),
             consumer = &*caller.consumer.name,
             anonymous = caller.is_anonymous(),
             "consumer identified"
@@ -59,26 +59,26 @@ pub(super) fn identified(received: &Received<'_>, caller: &Caller<'_>) {
 }
 
 /// Logs why the request's JWT was rejected.
-pub(super) fn token_rejected(received: &Received<'_>, reason: TokenRejection) {
+pub(super) fn token_rejected(context: &RequestContext<'_>, reason: TokenRejection) {
     if_debug(
-        || debug!(target: REQUEST_TARGET, request_id = id(received), reason = reason.label(), "JWT rejected"),
+        || debug!(target: REQUEST_TARGET, request_id = id(context), reason = reason.label(), "JWT rejected"),
     );
 }
 
 /// Logs the limit decision: one event for each window that was checked.
 #[inline]
-pub(super) fn limited(received: &Received<'_>, bill: &Bill<'_>) {
-    if_debug(|| log_decision(received, bill));
+pub(super) fn limit_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
+    if_debug(|| log_decision(context, limits));
 }
 
-fn log_decision(received: &Received<'_>, bill: &Bill<'_>) {
-    let (request_id, shared) = (id(received), received.shared());
-    for rule in bill.shadowed(shared) {
+fn log_decision(context: &RequestContext<'_>, limits: &RateLimitState<'_>) {
+    let (request_id, shared) = (id(context), context.shared());
+    for rule in limits.shadowed(shared) {
         debug!(target: REQUEST_TARGET, request_id, rule, outcome = "shadow-denied", "rate limit decision");
     }
-    let Some(decision) = &bill.decision else {
-        match bill.verdict(shared) {
-            Some(Verdict::Denied(denial)) => debug!(
+    let Some(decision) = &limits.decision else {
+        match limits.log_outcome(shared) {
+            Some(LimitDecision::Denied(denial)) => debug!(
                 target: REQUEST_TARGET,
                 request_id,
                 rule = denial.rule,
@@ -114,31 +114,31 @@ fn log_decision(received: &Received<'_>, bill: &Bill<'_>) {
 
 /// Logs the final status and its source. `said` is `None` if the client disconnected before there was a response.
 #[inline]
-pub(super) fn finished(received: &Received<'_>, status: StatusCode, said: Option<&Said>) {
+pub(super) fn request_finished(context: &RequestContext<'_>, status: StatusCode, origin: Option<&ResponseOrigin>) {
     if_debug(move || {
-        let (source, refusal) = match said {
-            Some(Said::Upstream(_)) => ("upstream", None),
-            Some(Said::Route) => ("route", None),
-            Some(Said::Weir(refusal)) => ("weir", Some(refusal)),
+        let (source, rejection) = match origin {
+            Some(ResponseOrigin::Upstream(_)) => ("upstream", None),
+            Some(ResponseOrigin::Route) => ("route", None),
+            Some(ResponseOrigin::Rejection(rejection)) => ("weir", Some(rejection)),
             None => ("client-disconnect", None),
         };
-        let error = match refusal {
-            Some(Refusal::Upstream(error)) => Some(error.to_string()),
+        let error = match rejection {
+            Some(Rejection::Upstream(error)) => Some(error.to_string()),
             _ => None,
         };
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(received),
+            request_id = id(context),
             status = status.as_u16(),
             source,
-            reason = refusal.map(Refusal::message),
+            reason = rejection.map(Rejection::default_message),
             error,
-            duration = ?received.started.elapsed(),
+            duration = ?context.started.elapsed(),
             "request finished"
         );
     });
 }
 
-fn id<'r>(received: &'r Received<'_>) -> &'r str {
-    received.request_id.to_str().unwrap_or_default()
+fn id<'r>(context: &'r RequestContext<'_>) -> &'r str {
+    context.request_id.to_str().unwrap_or_default()
 }

@@ -13,41 +13,41 @@ use http::{Method, Request, StatusCode, Version};
 use hyper::body::Body as _;
 use weir_node::http::grpc::is_grpc;
 
-use super::admission::target::Target;
+use super::admission::target::ForwardTarget;
 use super::llm::admit;
 use super::mirror::mirror;
-use super::report::Report;
-use super::request::context::Received;
-use super::response::reply::{OwnReply, Passed, Times};
-use crate::local_reply::Refusal;
-use crate::protocol::body::{Inbound, Motion, RequestBody};
+use super::report::RequestReport;
+use super::request::context::RequestContext;
+use super::response::reply::{LocalReply, ForwardedResponse, UpstreamTimes};
+use crate::local_reply::Rejection;
+use crate::protocol::body::{InboundBody, UploadMonitor, RequestBody};
 use crate::protocol::headers::forwarded::X_FORWARDED_PREFIX;
 use crate::protocol::headers::hop_by_hop;
-use crate::protocol::headers::writer::{ADDED_BYTES, Lines};
+use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines};
 use crate::protocol::http1::Violation;
 use crate::route::policy::authentication;
 use crate::runtime::memory_budget::Pressure;
-use crate::upstream::{Journey, Manner, Sorted, Tries, UpstreamError};
+use crate::upstream::{ForwardParams, SendOptions, HashInput, Attempts, UpstreamError};
 
 /// A request that is about to go upstream.
-pub(super) struct Outbound<'r> {
-    tries: Tries<'r>,
+pub(super) struct OutboundRequest<'r> {
+    attempts: Attempts<'r>,
     /// The protocols that the client wants a tunnel for.
-    switch: Option<HeaderValue>,
+    upgrade: Option<HeaderValue>,
     /// How its body moves, over HTTP/2.
-    motion: Option<Rc<Motion>>,
+    upload: Option<Rc<UploadMonitor>>,
 }
 
-impl<'r> Outbound<'r> {
+impl<'r> OutboundRequest<'r> {
     /// Turns a client's request into the upstream's.
-    pub(super) fn new(target: &'r Target<'r>, request: Request<Inbound>, report: &Report<'r>) -> Self {
+    pub(super) fn new(target: &'r ForwardTarget<'r>, request: Request<InboundBody>, report: &RequestReport<'r>) -> Self {
         let (route, forwarding) = (target.route, target.forwarding);
-        let received = report.received();
-        let switch = hop_by_hop::wanted_tunnel(&request);
-        let hints = request.body().reply().map(Arc::clone);
+        let context = report.context();
+        let upgrade = hop_by_hop::requested_upgrade(&request);
+        let hints = request.body().responder().map(Arc::clone);
         let (mut parts, body) = request.into_parts();
-        let upstream = &received.plan.upstreams[forwarding.upstream];
-        let client = received.client_ip(&parts.headers);
+        let upstream = &context.plan.upstreams[forwarding.upstream];
+        let client = context.client_ip(&parts.headers);
         let auth = report.auth_headers.as_deref().zip(route.external_auth.as_deref());
         // Load balancing must hash the authentication service's values, not the client's.
         let approved = auth.map(|(added, (_, config))| {
@@ -55,7 +55,7 @@ impl<'r> Outbound<'r> {
             added.apply_to_request(config, &mut headers);
             headers
         });
-        let hash = upstream.hash(&Sorted {
+        let hash = upstream.hash(&HashInput {
             headers: report
                 .marks()
                 .new_session()
@@ -66,23 +66,23 @@ impl<'r> Outbound<'r> {
             consumer: target.caller.as_ref().map(|caller| &*caller.consumer.name),
         });
         let version = std::mem::replace(&mut parts.version, Version::HTTP_11);
-        let is_looked_at = route.looks_at_requests() || forwarding.looks_at_fields();
-        let mut lines = (upstream.is_http1() && !is_looked_at).then(|| Lines::with_capacity(ADDED_BYTES));
+        let is_inspected = route.needs_request_headers() || forwarding.needs_headers();
+        let mut lines = (upstream.is_http1() && !is_inspected).then(|| HeaderLines::with_capacity(ADDED_HEADER_BYTES));
         hop_by_hop::prepare_request(
             (&mut parts.headers, lines.as_mut()),
             version,
-            (received.connection.peer(), client),
-            received.host(),
-            &received.request_id,
+            (context.connection.peer(), client),
+            context.host(),
+            &context.request_id,
         );
-        if received.shared().config().proxy.request_via {
+        if context.shared().config().proxy.request_via {
             parts.headers.append(header::VIA, hop_by_hop::via(version));
         }
         if parts.method == Method::OPTIONS {
-            hop_by_hop::count_hop(&mut parts.headers);
+            hop_by_hop::decrement_max_forwards(&mut parts.headers);
         }
-        if let Some(switch) = &switch {
-            hop_by_hop::set_upgrade(&mut parts.headers, switch.clone());
+        if let Some(upgrade) = &upgrade {
+            hop_by_hop::set_upgrade(&mut parts.headers, upgrade.clone());
         }
         if route.basic_auth.is_some() {
             parts.headers.remove(header::AUTHORIZATION);
@@ -98,14 +98,14 @@ impl<'r> Outbound<'r> {
                 .entry(X_FORWARDED_PREFIX)
                 .or_insert_with(|| prefix.clone());
         }
-        let path = tell_caller(target, received.shared().authenticates, &mut parts.headers);
-        route.mark_request(report.marks(), &mut parts.headers);
+        let path = set_caller_headers(target, context.shared().has_auth, &mut parts.headers);
+        route.apply_to_request(report.marks(), &mut parts.headers);
         if let Some(span) = report.span() {
             span.pass_on(&mut parts.headers);
         }
-        forwarding.change_request(&mut parts.headers, &parts.uri, target.caller.as_ref());
+        forwarding.rewrite_headers(&mut parts.headers, &parts.uri, target.caller.as_ref());
         let bytes_max = [
-            received.shared().config().proxy.body_bytes_max,
+            context.shared().config().proxy.body_bytes_max,
             route.body_bytes_max(),
         ];
         let bytes_max = bytes_max.into_iter().flatten().min().unwrap_or(u64::MAX);
@@ -113,48 +113,48 @@ impl<'r> Outbound<'r> {
             Some(buffered) => (admit::forwarded_body(buffered, &mut parts.headers), u64::MAX),
             None => (body, bytes_max),
         };
-        let mut body = RequestBody::new(body, received.connection.uploads(), bytes_max);
+        let mut body = RequestBody::new(body, context.connection.uploads(), bytes_max);
         if let Some((_, (_, config))) = auth {
             body.forbid_trailers(&config.copy_headers);
         }
         // It says nothing there (RFC 9110 §8.6), and servers disagree about whether a GET may have it.
-        let says_length = hop_by_hop::has(&parts.headers, &header::CONTENT_LENGTH);
-        if says_length && body.is_end_stream() && matches!(parts.method, Method::GET | Method::HEAD) {
+        let has_length = hop_by_hop::has_header(&parts.headers, &header::CONTENT_LENGTH);
+        if has_length && body.is_end_stream() && matches!(parts.method, Method::GET | Method::HEAD) {
             parts.headers.remove(header::CONTENT_LENGTH);
         }
-        if !forwarding.mirrors.is_empty() && switch.is_none() {
-            mirror(received, forwarding, (&parts, &path, client), &mut body);
+        if !forwarding.mirrors.is_empty() && upgrade.is_none() {
+            mirror(context, forwarding, (&parts, &path, client), &mut body);
         }
-        forwarding.change_for_upstream(&mut parts.headers, &parts.uri, target.caller.as_ref());
-        if let Some(meter) = &report.bill.meter {
+        forwarding.rewrite_for_upstream(&mut parts.headers, &parts.uri, target.caller.as_ref());
+        if let Some(meter) = &report.limits.meter {
             meter.prepare_request(&mut parts.headers, &mut body);
         }
-        let motion = body.motion();
+        let upload = body.monitor();
         // A server of gRPC may have nothing to say for long, and its client neither: then the upstream's time counts alone.
-        if let Some(motion) = motion.as_ref().filter(|_| is_grpc(&parts.headers)) {
-            motion.response_began();
+        if let Some(upload) = upload.as_ref().filter(|_| is_grpc(&parts.headers)) {
+            upload.response_began();
         }
         let request = Request::from_parts(parts, body);
-        let journey = Journey {
-            request_id: &received.request_id,
+        let params = ForwardParams {
+            request_id: &context.request_id,
             is_mirror: false,
             path,
             hash,
-            shard: received.connection.worker().shard(),
-            personal: received.connection.personal(),
+            shard: context.connection.worker().shard(),
+            pinned: context.connection.pinned(),
             started: Instant::now(),
             timeouts: forwarding.timeouts,
-            manner: Manner {
+            options: SendOptions {
                 lines: lines.unwrap_or_default(),
-                takes_lines: version < Version::HTTP_2 && !report.looks_at_response(),
+                allows_raw_lines: version < Version::HTTP_2 && !report.inspects_response(),
                 hints,
-                is_memory_short: received.connection.worker().memory().pressure() > Pressure::Normal,
+                is_memory_low: context.connection.worker().memory().pressure() > Pressure::Normal,
             },
         };
         Self {
-            tries: Tries::new(upstream, journey, request),
-            switch,
-            motion,
+            attempts: Attempts::new(upstream, params, request),
+            upgrade,
+            upload,
         }
     }
 
@@ -162,29 +162,29 @@ impl<'r> Outbound<'r> {
     ///
     /// # Errors
     /// Why there is no answer.
-    pub(super) async fn send(&mut self, received: &Received<'_>) -> Result<Passed, OwnReply> {
-        let asked = self.tries.started();
-        let answer = self.tries.answer().await;
-        let (tries, motion) = (&self.tries, self.motion.as_deref());
-        let refuse = |error| {
-            tries.note_failure(&error);
-            OwnReply::Refusal(refusal(received, error, motion))
+    pub(super) async fn send(&mut self, context: &RequestContext<'_>) -> Result<ForwardedResponse, LocalReply> {
+        let sent_at = self.attempts.started();
+        let answer = self.attempts.response().await;
+        let (attempts, upload) = (&self.attempts, self.upload.as_deref());
+        let reject = |error| {
+            attempts.record_failure(&error);
+            LocalReply::Rejection(to_rejection(context, error, upload))
         };
-        let answer = answer.map_err(refuse)?;
-        received.connection.response_began(motion);
-        let switch = self.switch.take();
-        let times = Times {
-            asked,
-            answered: Instant::now(),
+        let answer = answer.map_err(reject)?;
+        context.connection.begin_response(upload);
+        let upgrade = self.upgrade.take();
+        let times = UpstreamTimes {
+            sent_at,
+            received_at: Instant::now(),
         };
-        let switches = answer.response.status() == StatusCode::SWITCHING_PROTOCOLS;
+        let is_upgrade = answer.response.status() == StatusCode::SWITCHING_PROTOCOLS;
         let usable = hop_by_hop::transfer_coding_is_known(answer.response.headers());
-        if !usable || (switches && switch.is_none()) {
-            return Err(refuse(UpstreamError::Unusable));
+        if !usable || (is_upgrade && upgrade.is_none()) {
+            return Err(reject(UpstreamError::InvalidResponse));
         }
-        Ok(Passed {
-            answer,
-            switch: switch.filter(|_| switches),
+        Ok(ForwardedResponse {
+            reply: answer,
+            upgrade: upgrade.filter(|_| is_upgrade),
             times,
         })
     }
@@ -192,8 +192,8 @@ impl<'r> Outbound<'r> {
 
 /// Tells the upstream whom a request is from, and hides by what it proved it, if it is to be hidden. Returns the path that
 /// the upstream is to see. Where nothing `authenticates` requests, there is nothing to tell.
-fn tell_caller<'r>(
-    target: &'r Target<'_>,
+fn set_caller_headers<'r>(
+    target: &'r ForwardTarget<'_>,
     authenticates: bool,
     headers: &mut HeaderMap,
 ) -> Cow<'r, PathAndQuery> {
@@ -202,23 +202,23 @@ fn tell_caller<'r>(
     }
     let authentication = target.route.authentication.as_ref();
     if let Some(authentication) = authentication {
-        authentication.hide(headers);
+        authentication.strip_headers(headers);
     }
-    authentication::announce(target.caller.as_ref(), headers);
-    let hidden = authentication.and_then(|authentication| authentication.hidden_upstream(&target.path));
+    authentication::set_consumer_headers(target.caller.as_ref(), headers);
+    let hidden = authentication.and_then(|authentication| authentication.strip_query(&target.path));
     hidden.map_or(Cow::Borrowed(&target.path), Cow::Owned)
 }
 
-/// What the client is told of `error`; `motion` is that of its body, over HTTP/2.
-fn refusal(received: &Received<'_>, error: UpstreamError, motion: Option<&Motion>) -> Refusal {
-    let is_too_slow = motion.is_some_and(Motion::is_too_slow);
-    let broken = if is_too_slow {
+/// What the client is told of `error`; `upload` is that of its body, over HTTP/2.
+fn to_rejection(context: &RequestContext<'_>, error: UpstreamError, upload: Option<&UploadMonitor>) -> Rejection {
+    let is_too_slow = upload.is_some_and(UploadMonitor::is_too_slow);
+    let body_error = if is_too_slow {
         Some(Violation::BodyTooSlow)
     } else {
-        received.connection.ledger().broken()
+        context.connection.io_state().violation()
     };
-    if let (UpstreamError::ClientGone, Some(violation)) = (&error, broken) {
-        return Refusal::Strict(violation);
+    if let (UpstreamError::ClientGone, Some(violation)) = (&error, body_error) {
+        return Rejection::Protocol(violation);
     }
-    Refusal::Upstream(error)
+    Rejection::Upstream(error)
 }

@@ -1,6 +1,6 @@
 //! Runs the steps of a request in order. Each step returns a value that the next one requires.
 //!
-//! The [`Report`] collects the results for response headers, metrics and logs. If the client disconnects, the future of
+//! The [`RequestReport`] collects the results for response headers, metrics and logs. If the client disconnects, the future of
 //! [`serve`] is dropped, and the report records that. That future holds only the state that outlasts the wait for the
 //! upstream; a step that rarely waits returns a `Deferred`.
 
@@ -10,30 +10,30 @@ use std::rc::Rc;
 
 use http::{Request, Response};
 
-use super::admission::admit::{Admission, dispatch};
-use super::admission::target::Target;
-use super::auth::consumer::{Identified, identify, try_identify};
+use super::admission::admit::{AdmissionFuture, dispatch};
+use super::admission::target::ForwardTarget;
+use super::auth::consumer::{Authenticated, identify, try_identify};
 use super::auth::{basic, external, failed_logins};
 use super::llm::admit;
-use super::report::Report;
-use super::request::context::Received;
-use super::response::reply::OwnReply;
-use super::routing::{Routed, route};
-use crate::connection::{Connection, InFlight};
-use crate::exchange::forward::Outbound;
+use super::report::RequestReport;
+use super::request::context::RequestContext;
+use super::response::reply::LocalReply;
+use super::routing::{RoutedRequest, route};
+use crate::connection::{Connection, RequestGuard};
+use crate::exchange::forward::OutboundRequest;
 use crate::exchange::response::body::ResponseBody;
-use crate::exchange::response::reply::{Answered, Passed};
+use crate::exchange::response::reply::{ClientResponse, ForwardedResponse};
 use crate::exchange::{debug_events, request};
-use crate::protocol::body::{Inbound, discard};
+use crate::protocol::body::{InboundBody, discard};
 use crate::runtime::deferred::{Boxed, boxed, done, later};
 
 /// Returns the target of `request`, or the reply that Weir sends instead.
 pub(super) fn decide<'r, 'c>(
-    received: &'c Received<'c>,
-    request: &'r Request<Inbound>,
-    report: &'r mut Report<'c>,
-) -> Admission<'r, 'c> {
-    let routed = match check_and_route(received, request, report) {
+    context: &'c RequestContext<'c>,
+    request: &'r Request<InboundBody>,
+    report: &'r mut RequestReport<'c>,
+) -> AdmissionFuture<'r, 'c> {
+    let routed = match check_and_route(context, request, report) {
         Ok(routed) => routed,
         Err(reply) => return done(Err(reply)),
     };
@@ -45,67 +45,67 @@ pub(super) fn decide<'r, 'c>(
     match (!may_wait).then(|| try_identify(&routed, report)).flatten() {
         Some(Ok(caller)) => {
             let destination = routed.next_destination();
-            dispatch(Identified::new(routed, caller), destination, report)
+            dispatch(Authenticated::new(routed, caller), destination, report)
         }
-        Some(Err(refusal)) => done(Err(refusal.into())),
+        Some(Err(rejection)) => done(Err(rejection.into())),
         None => later(authenticate(routed, report)),
     }
 }
 
 fn check_and_route<'r, 'c>(
-    received: &'c Received<'c>,
-    request: &'r Request<Inbound>,
-    report: &mut Report<'c>,
-) -> Result<Routed<'r, 'c>, OwnReply>
+    context: &'c RequestContext<'c>,
+    request: &'r Request<InboundBody>,
+    report: &mut RequestReport<'c>,
+) -> Result<RoutedRequest<'r, 'c>, LocalReply>
 where
     'c: 'r,
 {
-    received.check(request)?;
-    let routed = route(received, request, received.host(), report)?;
-    received.check_memory(request)?;
+    context.check(request)?;
+    let routed = route(context, request, context.host(), report)?;
+    context.check_memory(request)?;
     Ok(routed)
 }
 
 /// Runs the authentication steps that may wait, and then admits the request.
-async fn authenticate<'c>(routed: Routed<'_, 'c>, report: &mut Report<'c>) -> Result<Target<'c>, OwnReply> {
-    let (received, request, route) = (routed.received, routed.request, routed.route);
+async fn authenticate<'c>(routed: RoutedRequest<'_, 'c>, report: &mut RequestReport<'c>) -> Result<ForwardTarget<'c>, LocalReply> {
+    let (context, request, route) = (routed.context, routed.request, routed.route);
     let mut attempt = None;
     if failed_logins::is_limited(&routed) {
-        attempt = failed_logins::Attempt::begin(&routed, &mut report.bill).await?;
+        attempt = failed_logins::LoginAttempt::begin(&routed, &mut report.limits).await?;
     }
-    let mut reject = |status, routed: &Routed<'_, 'c>, report: &mut Report<'c>| {
+    let mut reject = |status, routed: &RoutedRequest<'_, 'c>, report: &mut RequestReport<'c>| {
         if let Some(attempt) = attempt.take() {
-            attempt.reject(status, routed, &mut report.bill);
+            attempt.reject(status, routed, &mut report.limits);
         }
     };
     let caller = identify(&routed, report).await;
-    let caller = caller.inspect_err(|refusal| reject(refusal.status(), &routed, report))?;
+    let caller = caller.inspect_err(|rejection| reject(rejection.status(), &routed, report))?;
     if let Some(users) = &route.basic_auth {
-        let client = received.client_ip(request.headers());
+        let client = context.client_ip(request.headers());
         let checked = basic::check(users, request.headers(), client).await;
-        checked.inspect_err(|refusal| reject(refusal.status(), &routed, report))?;
+        checked.inspect_err(|rejection| reject(rejection.status(), &routed, report))?;
     }
     let approved;
-    let mut identified = Identified::new(routed, caller);
+    let mut authed = Authenticated::new(routed, caller);
     if let Some(service) = &route.external_auth {
         // Boxed to keep the future of other routes small.
-        let checked = Box::pin(external::check(&identified, service, report)).await;
+        let checked = Box::pin(external::check(&authed, service, report)).await;
         approved = checked
-            .inspect_err(|reply| reject(failed_logins::status_of(reply), &identified.routed, report))?;
-        identified.routed.request = &approved;
+            .inspect_err(|reply| reject(failed_logins::denial_status(reply), &authed.routed, report))?;
+        authed.routed.request = &approved;
     }
     if let Some(attempt) = attempt {
-        attempt.release(received.shared());
+        attempt.release(context.shared());
     }
     if let Some(settings) = &route.llm {
-        return Box::pin(admit::admit(identified, request.body().clone(), settings, report)).await;
+        return Box::pin(admit::admit(authed, request.body().clone(), settings, report)).await;
     }
-    let destination = identified.routed.next_destination();
-    dispatch(identified, destination, report).await
+    let destination = authed.routed.next_destination();
+    dispatch(authed, destination, report).await
 }
 
 /// The result of a request. Every failure becomes a response, except for a malformed HTTP/2 request, whose stream is reset.
-pub(crate) type Served = Result<Response<ResponseBody>, h2::Error>;
+pub(crate) type ServeResult = Result<Response<ResponseBody>, h2::Error>;
 
 /// Answers one request.
 #[expect(
@@ -114,32 +114,32 @@ pub(crate) type Served = Result<Response<ResponseBody>, h2::Error>;
 )]
 pub(crate) fn serve(
     connection: Rc<Connection>,
-    mut request: Request<Inbound>,
-) -> impl Future<Output = Served> {
+    mut request: Request<InboundBody>,
+) -> impl Future<Output = ServeResult> {
     async move {
         if request::validate::is_malformed(&request) {
             return Err(h2::Reason::PROTOCOL_ERROR.into());
         }
-        let in_flight = InFlight::new(&connection);
+        let in_flight = RequestGuard::new(&connection);
         let plan = connection.plan();
-        let received = Received::new(&connection, &plan, &mut request);
-        debug_events::received(&received, &request);
-        let mut report = Report::new(&received, &request);
+        let context = RequestContext::new(&connection, &plan, &mut request);
+        debug_events::request_received(&context, &request);
+        let mut report = RequestReport::new(&context, &request);
         // The block keeps the reply, which is large, out of the future.
         let announcing = {
             let decided = request
                 .body()
-                .unless_evicted(pin!(decide(&received, &request, &mut report)))
+                .unless_evicted(pin!(decide(&context, &request, &mut report)))
                 .await;
             let mut is_read = false;
-            let reply = match decided.unwrap_or_else(|| Err(received.reject_for_memory().into())) {
-                Ok(target) => Outbound::new(&target, request, &report).send(&received).await,
-                Err(own) => {
+            let reply = match decided.unwrap_or_else(|| Err(context.reject_for_memory().into())) {
+                Ok(target) => OutboundRequest::new(&target, request, &report).send(&context).await,
+                Err(local) => {
                     is_read = discard(request, connection.uploads()).await;
-                    Err(own)
+                    Err(local)
                 }
             };
-            match conclude(reply, is_read, in_flight, &mut report) {
+            match finish_response(reply, is_read, in_flight, &mut report) {
                 ControlFlow::Break(response) => return Ok(response),
                 ControlFlow::Continue(announcing) => announcing,
             }
@@ -150,33 +150,33 @@ pub(crate) fn serve(
 
 /// Turns `reply` into the response, or into a future that waits until the request's count is sent. `is_read` states that the
 /// body of a rejected request has been discarded.
-fn conclude<'r>(
-    reply: Result<Passed, OwnReply>,
+fn finish_response<'r>(
+    reply: Result<ForwardedResponse, LocalReply>,
     is_read: bool,
-    mut in_flight: InFlight,
-    report: &'r mut Report<'_>,
+    mut in_flight: RequestGuard,
+    report: &'r mut RequestReport<'_>,
 ) -> ControlFlow<Response<ResponseBody>, Boxed<'r, Response<ResponseBody>>> {
-    let received = report.received();
+    let context = report.context();
     // An unread body would be taken for the next request.
-    let is_last = received.has_body && reply.is_err() && !is_read;
-    in_flight.slots = std::mem::take(&mut report.bill.slots);
-    let mut answered = Answered::new(reply, report, in_flight);
-    report.bill.settle(received, &answered);
-    if received.is_forward_auth
-        && let Some(decision) = &mut report.bill.decision
+    let is_last = context.has_body && reply.is_err() && !is_read;
+    in_flight.slots = std::mem::take(&mut report.limits.slots);
+    let mut response = ClientResponse::new(reply, report, in_flight);
+    report.limits.settle(context, &response);
+    if context.is_forward_auth
+        && let Some(decision) = &mut report.limits.decision
     {
-        received.shared().decider().omit_concurrency(decision);
+        context.shared().decider().omit_concurrency(decision);
     }
-    let Some(announcement) = report.bill.take_announcement() else {
-        answered.finish(received, report, is_last);
-        report.log(&mut answered);
-        return ControlFlow::Break(answered.response);
+    let Some(announcement) = report.limits.take_announcement() else {
+        response.finish(context, report, is_last);
+        report.log(&mut response);
+        return ControlFlow::Break(response.response);
     };
     ControlFlow::Continue(boxed(async move {
         announcement.sent().await;
-        answered.finish(received, report, is_last);
-        report.log(&mut answered);
-        answered.response
+        response.finish(context, report, is_last);
+        report.log(&mut response);
+        response.response
     }))
 }
 
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_waiting_request_holds_little_state() {
-        fn size_of_future<F>(_: fn(Rc<Connection>, Request<Inbound>) -> F) -> usize {
+        fn size_of_future<F>(_: fn(Rc<Connection>, Request<InboundBody>) -> F) -> usize {
             size_of::<F>()
         }
         let bytes = size_of_future(serve);

@@ -5,98 +5,98 @@ use http::header::CONTENT_LENGTH;
 use http::{Request, StatusCode};
 use weir_auth::{Caller, TokenRejection};
 
-use super::admission::state::Bill;
+use super::admission::state::RateLimitState;
 use super::auth::headers::AuthHeaders;
 use super::debug_events;
-use super::request::context::Received;
-use super::response::reply::{Answered, Said};
-use crate::local_reply::Refusal;
-use crate::protocol::body::Inbound;
+use super::request::context::RequestContext;
+use super::response::reply::{ClientResponse, ResponseOrigin};
+use crate::local_reply::Rejection;
+use crate::protocol::body::InboundBody;
 use crate::route::policy::authentication::without_credentials;
-use crate::route::{Destination, Marks, RouteState};
-use crate::telemetry::access_log::{Entry, Outcome};
-use crate::telemetry::metrics::{RefusalReason, Responses};
+use crate::route::{Destination, PolicyState, RouteState};
+use crate::telemetry::access_log::{AccessEntry, Outcome};
+use crate::telemetry::metrics::{RefusalReason, ResponseCounts};
 use crate::telemetry::trace::RequestSpan;
 
 /// What access logs say of requests whose client went away before it was answered: nginx's number, and no status of HTTP.
-const CLIENT_GONE: u16 = 499;
+const CLIENT_CLOSED_STATUS: u16 = 499;
 
 /// What there is to tell of a request: to its client with the response, to operators by metrics and the access log. What it
 /// never came to stays empty, as it does in the log.
-pub(super) struct Report<'c> {
-    received: &'c Received<'c>,
+pub(super) struct RequestReport<'c> {
+    context: &'c RequestContext<'c>,
     /// Its entry in the access log, if it has one.
-    entry: Option<Box<Entry>>,
+    log_entry: Option<Box<AccessEntry>>,
     /// `None`: none takes it.
     route: Option<&'c RouteState>,
     /// Where its route leads.
     destination: Option<&'c Destination>,
     /// What its route notes for upstream and response.
-    marks: Marks,
+    marks: PolicyState,
     /// Whom it is from, where its route asks.
     caller: Option<Caller<'c>>,
     token_rejection: Option<TokenRejection>,
     /// Headers from the external authentication service.
     pub(super) auth_headers: Option<Box<AuthHeaders>>,
-    pub(super) bill: Bill<'c>,
+    pub(super) limits: RateLimitState<'c>,
     /// Its span, if it is traced.
     span: Option<Box<RequestSpan>>,
     is_logged: bool,
 }
 
-impl<'c> Report<'c> {
-    pub(super) fn new(received: &'c Received<'c>, request: &Request<Inbound>) -> Self {
-        let entry = begin_entry(received, request);
-        let span = received.shared().tracer().and_then(|tracer| {
-            let connection = &received.connection;
+impl<'c> RequestReport<'c> {
+    pub(super) fn new(context: &'c RequestContext<'c>, request: &Request<InboundBody>) -> Self {
+        let entry = begin_log_entry(context, request);
+        let span = context.shared().tracer().and_then(|tracer| {
+            let connection = &context.connection;
             let rng = &mut *connection.worker().rng();
             tracer.begin(
                 (request.method(), request.headers()),
-                connection.peer().trusted,
+                connection.peer().is_trusted,
                 rng,
             )
         });
         Self {
-            received,
+            context,
             route: None,
             destination: None,
-            marks: Marks::default(),
+            marks: PolicyState::default(),
             caller: None,
             token_rejection: None,
             auth_headers: None,
-            bill: Bill::new(entry.is_some() || span.is_some()),
-            entry,
+            limits: RateLimitState::new(entry.is_some() || span.is_some()),
+            log_entry: entry,
             span,
             is_logged: false,
         }
     }
 
     /// The request has a `route`. Returns where that notes what it has to know later.
-    pub(super) fn routed(&mut self, route: &'c RouteState) -> &mut Marks {
+    pub(super) fn set_route(&mut self, route: &'c RouteState) -> &mut PolicyState {
         self.route = Some(route);
         self.destination = Some(&route.destination);
         &mut self.marks
     }
 
     /// The request is for `destination`, if nothing stops it.
-    pub(super) fn bound_for(&mut self, destination: &'c Destination) {
+    pub(super) fn set_destination(&mut self, destination: &'c Destination) {
         self.destination = Some(destination);
     }
 
     /// The request is from `caller`, if somebody asked.
-    pub(super) fn identified(&mut self, caller: Option<Caller<'c>>) {
+    pub(super) fn set_caller(&mut self, caller: Option<Caller<'c>>) {
         self.caller = caller;
     }
 
     /// Counts and logs a rejected JWT, even if the request continues as anonymous.
-    pub(super) fn token_rejected(&mut self, reason: TokenRejection) {
-        self.received.connection.worker().shard().token_rejected(reason);
-        debug_events::token_rejected(self.received, reason);
+    pub(super) fn record_token_rejection(&mut self, reason: TokenRejection) {
+        self.context.connection.worker().shard().token_rejected(reason);
+        debug_events::token_rejected(self.context, reason);
         self.token_rejection = Some(reason);
     }
 
-    pub(super) fn received(&self) -> &'c Received<'c> {
-        self.received
+    pub(super) fn context(&self) -> &'c RequestContext<'c> {
+        self.context
     }
 
     /// Its span, if it is traced.
@@ -115,37 +115,37 @@ impl<'c> Report<'c> {
     }
 
     /// Whether its route or its limits may look at any field of the response.
-    pub(super) fn looks_at_response(&self) -> bool {
-        let hides_cost = |destination: &Destination| destination.plan.hides_headers();
-        let counts_by_it = self.bill.awaits_headers() || self.destination.is_some_and(hides_cost);
-        counts_by_it || self.route.is_some_and(RouteState::looks_at_responses)
+    pub(super) fn inspects_response(&self) -> bool {
+        let hides_cost = |destination: &Destination| destination.charge_plan.has_cost_headers();
+        let limits_need_headers = self.limits.needs_headers() || self.destination.is_some_and(hides_cost);
+        limits_need_headers || self.route.is_some_and(RouteState::needs_response_headers)
     }
 
     /// What its route has noted.
-    pub(super) fn marks(&self) -> &Marks {
+    pub(super) fn marks(&self) -> &PolicyState {
         &self.marks
     }
 
     /// Counts what the request came to, and has its entry in the access log end with the body of the response.
-    pub(super) fn log(&mut self, answered: &mut Answered) {
-        let status = answered.status();
-        debug_events::finished(self.received, status, Some(&answered.said));
+    pub(super) fn log(&mut self, response: &mut ClientResponse) {
+        let status = response.status();
+        debug_events::request_finished(self.context, status, Some(&response.origin));
         if let Some(span) = self.span.take() {
-            span.end(&self.outcome(status, Some(&answered.said)));
+            span.end(&self.outcome(status, Some(&response.origin)));
         }
-        if let Some(mut entry) = self.entry.take() {
-            entry.conclude(self.outcome(status, Some(&answered.said)));
-            answered.response.body_mut().log(entry);
+        if let Some(mut entry) = self.log_entry.take() {
+            entry.set_outcome(self.outcome(status, Some(&response.origin)));
+            response.response.body_mut().set_log_entry(entry);
         }
-        if let Some(meter) = self.bill.meter.take() {
+        if let Some(meter) = self.limits.meter.take() {
             if meter.removes_usage() {
-                answered.response.headers_mut().remove(CONTENT_LENGTH);
+                response.response.headers_mut().remove(CONTENT_LENGTH);
             }
-            answered.response.body_mut().meter = Some(meter);
+            response.response.body_mut().meter = Some(meter);
         }
-        if let Some(responses) = self.responses() {
-            responses.add(status, answered.at - self.received.started);
-            if matches!(answered.said, Said::Weir(Refusal::Denied(_))) {
+        if let Some(responses) = self.response_counters() {
+            responses.add(status, response.ready_at - self.context.started);
+            if matches!(response.origin, ResponseOrigin::Rejection(Rejection::RateLimited(_))) {
                 responses.rate_limited.add(1);
             }
         }
@@ -153,64 +153,64 @@ impl<'c> Report<'c> {
     }
 
     /// This worker's response counters for the request's route.
-    fn responses(&self) -> Option<&Responses> {
+    fn response_counters(&self) -> Option<&ResponseCounts> {
         let responses = match self.destination {
             Some(destination) => &*destination.responses,
-            None => self.received.shared().metrics().unrouted(),
+            None => self.context.shared().metrics().unrouted(),
         };
-        responses.shard(self.received.connection.worker().index())
+        responses.shard(self.context.connection.worker().index())
     }
 
     /// What the access log says of the request; `said` by nobody if it got no response.
     #[cold]
-    fn outcome(&self, status: StatusCode, said: Option<&Said>) -> Outcome {
-        let shared = self.received.shared();
-        let (upstream_time, refusal) = match said {
-            Some(Said::Upstream(times)) => (Some(times.answered - times.asked), None),
-            Some(Said::Weir(refusal)) => (None, Some(refusal.words().to_owned())),
-            Some(Said::Route) | None => (None, None),
+    fn outcome(&self, status: StatusCode, origin: Option<&ResponseOrigin>) -> Outcome {
+        let shared = self.context.shared();
+        let (upstream_time, rejection) = match origin {
+            Some(ResponseOrigin::Upstream(times)) => (Some(times.received_at - times.sent_at), None),
+            Some(ResponseOrigin::Rejection(rejection)) => (None, Some(rejection.client_message().to_owned())),
+            Some(ResponseOrigin::Route) | None => (None, None),
         };
         Outcome {
-            request_id: self.received.request_id.clone(),
+            request_id: self.context.request_id.clone(),
             status,
             consumer: self.caller.as_ref().map(|caller| caller.consumer.name.clone()),
             route: self.route.map(|route| route.name.clone()),
             upstream: self
                 .destination
-                .and_then(|destination| shared.name_of(destination))
+                .and_then(|destination| shared.upstream_name(destination))
                 .map(str::to_owned),
             upstream_time,
-            limit: self.bill.verdict(shared),
-            counted: self.bill.counted(),
-            costs: self.bill.costs(shared),
+            limit: self.limits.log_outcome(shared),
+            counted: self.limits.counted_client(),
+            costs: self.limits.costs(shared),
             usage: None,
-            shadowed: self.bill.shadowed(shared),
-            refusal,
+            shadowed: self.limits.shadowed(shared),
+            rejection,
             token_rejection: self.token_rejection.map(TokenRejection::label),
         }
     }
 }
 
-impl Drop for Report<'_> {
+impl Drop for RequestReport<'_> {
     /// Who waits for a slow upstream in vain goes away: those requests tell most about it.
     fn drop(&mut self) {
         if self.is_logged {
             return;
         }
-        let status = StatusCode::from_u16(CLIENT_GONE).unwrap_or(StatusCode::REQUEST_TIMEOUT);
-        let shard = self.received.connection.worker().shard();
-        shard.refused(RefusalReason::ClientGone);
-        debug_events::finished(self.received, status, None);
-        self.bill.abandon(self.received);
-        if let Some(responses) = self.responses() {
-            responses.add(status, self.received.started.elapsed());
+        let status = StatusCode::from_u16(CLIENT_CLOSED_STATUS).unwrap_or(StatusCode::REQUEST_TIMEOUT);
+        let shard = self.context.connection.worker().shard();
+        shard.rejected(RefusalReason::ClientGone);
+        debug_events::request_finished(self.context, status, None);
+        self.limits.abandon(self.context);
+        if let Some(responses) = self.response_counters() {
+            responses.add(status, self.context.started.elapsed());
         }
         if let Some(span) = self.span.take() {
             span.end(&self.outcome(status, None));
         }
-        if let Some(mut entry) = self.entry.take() {
-            entry.conclude(self.outcome(status, None));
-            if let Some(meter) = &self.bill.meter {
+        if let Some(mut entry) = self.log_entry.take() {
+            entry.set_outcome(self.outcome(status, None));
+            if let Some(meter) = &self.limits.meter {
                 meter.log(&mut entry);
             }
         }
@@ -218,18 +218,18 @@ impl Drop for Report<'_> {
 }
 
 /// The request's entry in the access log, if one is kept of it.
-fn begin_entry(received: &Received<'_>, request: &Request<Inbound>) -> Option<Box<Entry>> {
-    let shared = received.shared();
+fn begin_log_entry(context: &RequestContext<'_>, request: &Request<InboundBody>) -> Option<Box<AccessEntry>> {
+    let shared = context.shared();
     let log = shared.access_log()?;
-    let client = received.client_ip(request.headers());
-    let client = received.connection.peer().text_of(client);
-    let rng = &mut *received.connection.worker().rng();
-    let mut entry = log.begin(request, &client, received.started, rng)?;
+    let client = context.client_ip(request.headers());
+    let client = context.connection.peer().format_address(client);
+    let rng = &mut *context.connection.worker().rng();
+    let mut entry = log.begin(request, &client, context.started, rng)?;
     // On every route, since what is refused may have none yet.
     let target = request.uri().path_and_query();
-    let hidden = target.and_then(|target| without_credentials(&shared.credentials, target));
+    let hidden = target.and_then(|target| without_credentials(&shared.query_credentials, target));
     if let Some(hidden) = hidden {
-        entry.retarget(hidden);
+        entry.set_target(hidden);
     }
     Some(entry)
 }

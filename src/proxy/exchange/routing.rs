@@ -8,32 +8,32 @@ use weir_config::request::path::{PathError, RequestPath};
 use weir_config::{IdGenerator, PathMatch, UrlScheme};
 
 use super::debug_events;
-use super::report::Report;
-use super::request::context::Received;
-use super::response::reply::OwnReply;
-use crate::local_reply::Refusal;
-use crate::protocol::body::{Inbound, MessageBody};
+use super::report::RequestReport;
+use super::request::context::RequestContext;
+use super::response::reply::LocalReply;
+use crate::local_reply::Rejection;
+use crate::protocol::body::{InboundBody, Http1Body};
 use crate::protocol::headers::forwarded::client_scheme;
-use crate::rate_limit::charge::Subject;
+use crate::rate_limit::charge::RequestAttrs;
 use crate::route::{
-    Asked, Destination, Found, PathForm, RouteState, Step, Visitor, Wanted, covers_decoded, has_encoding,
-    make_no_difference, may_keep_dots, route_with_parameters,
+    ActionInput, Destination, ResolvedRoute, PathForm, RouteState, RouteOutcome, PolicyContext, MatchInput, covers_decoded, has_encoding,
+    are_harmless, may_keep_dots, route_with_parameters,
 };
 use crate::state::shared::ProxyShared;
 
 /// A request that has a route.
-pub(super) struct Routed<'r, 'c> {
-    pub(super) received: &'c Received<'c>,
-    pub(super) request: &'r Request<Inbound>,
+pub(super) struct RoutedRequest<'r, 'c> {
+    pub(super) context: &'c RequestContext<'c>,
+    pub(super) request: &'r Request<InboundBody>,
     pub(super) route: &'c RouteState,
     /// How the route matched the path.
-    pub(super) matched: &'c PathMatch,
+    pub(super) path_match: &'c PathMatch,
     /// As in the Host field: may have a port. Empty when the request names none.
     pub(super) host: &'r str,
     pub(super) path: RequestPath<'r>,
     pub(super) scheme: UrlScheme,
     may_keep_dots: bool,
-    form: PathForm,
+    path_form: PathForm,
 }
 
 /// Finds the route of `request`, which is for `host`.
@@ -41,18 +41,18 @@ pub(super) struct Routed<'r, 'c> {
 /// # Errors
 /// There is none, the request does not meet its terms, or only asks about them.
 pub(super) fn route<'r, 'c>(
-    received: &'c Received<'c>,
-    request: &'r Request<Inbound>,
+    context: &'c RequestContext<'c>,
+    request: &'r Request<InboundBody>,
     host: Option<&'r HeaderValue>,
-    report: &mut Report<'c>,
-) -> Result<Routed<'r, 'c>, OwnReply> {
-    let shared = received.shared();
+    report: &mut RequestReport<'c>,
+) -> Result<RoutedRequest<'r, 'c>, LocalReply> {
+    let shared = context.shared();
     let slashes = shared.config().routing.escaped_slashes;
     let path = RequestPath::try_new(request.uri().path(), slashes).map_err(bad_path)?;
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let scheme = client_scheme(request.headers(), received.connection.peer());
-    let wanted = Wanted {
-        listener: received.listener,
+    let scheme = client_scheme(request.headers(), context.connection.peer());
+    let lookup = MatchInput {
+        listener: context.listener,
         host,
         path: path.normal(),
         method: request.method(),
@@ -60,58 +60,58 @@ pub(super) fn route<'r, 'c>(
         query: request.uri().query().unwrap_or_default(),
         scheme,
     };
-    let Some(found @ (route, hit, form)) = find(shared, &path, &wanted)? else {
-        debug_events::routed(received, host, None);
-        return Err(Refusal::NoRoute.into());
+    let Some(found @ (route, hit, form)) = find_route(shared, &path, &lookup)? else {
+        debug_events::route_matched(context, host, None);
+        return Err(Rejection::NoRoute.into());
     };
     if let Some(decoded) = path.decoded() {
-        check_decoded(shared, (&path, found), decoded, &wanted)?;
+        check_decoded(shared, (&path, found), decoded, &lookup)?;
     }
-    debug_events::routed(received, host, Some(route));
-    let marks = report.routed(route);
-    let visitor = Sender {
-        received,
+    debug_events::route_matched(context, host, Some(route));
+    let marks = report.set_route(route);
+    let visitor = RequestVisitor {
+        context,
         request,
         scheme,
     };
     if let Some(answer) = route.admit((request.method(), request.headers()), &visitor, marks)? {
-        return Err(OwnReply::Route(Box::new(answer)));
+        return Err(LocalReply::Route(Box::new(answer)));
     }
     let is_normal = matches!(path.normal(), Cow::Borrowed(_));
-    Ok(Routed {
-        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &wanted, route, &shared.router),
-        received,
+    Ok(RoutedRequest {
+        may_keep_dots: !is_normal && may_keep_dots(request.uri().path(), &lookup, route, &shared.router),
+        context,
         request,
         route,
-        matched: hit.path,
+        path_match: hit.path,
         host,
         path,
         scheme,
-        form,
+        path_form: form,
     })
 }
 
 /// Finds the route of `path`, whose normal form is `wanted`.
 #[inline]
-fn find<'c>(
+fn find_route<'c>(
     shared: &'c ProxyShared,
     path: &RequestPath<'_>,
-    wanted: &Wanted<'_>,
-) -> Result<Option<Found<'c>>, Refusal> {
-    if path.has_readings() && !make_no_difference(path, wanted, |wanted| shared.route(wanted)) {
+    lookup: &MatchInput<'_>,
+) -> Result<Option<ResolvedRoute<'c>>, Rejection> {
+    if path.has_readings() && !are_harmless(path, lookup, |lookup| shared.route(lookup)) {
         return Err(bad_path(PathError::AmbiguousSlash));
     }
-    let Some((route, hit)) = shared.route(wanted) else {
+    let Some((route, hit)) = shared.route(lookup) else {
         return Ok(None);
     };
     if !path.has_parameters() {
         return Ok(Some((route, hit, PathForm::Literal)));
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
-    let found = route_with_parameters((path, slashes), wanted, (route, hit), routes, |wanted| {
-        shared.route(wanted)
+    let found = route_with_parameters((path, slashes), lookup, (route, hit), routes, |lookup| {
+        shared.route(lookup)
     });
-    found.map(Some).ok_or(Refusal::BadRequest(
+    found.map(Some).ok_or(Rejection::BadRequest(
         "the request path is ambiguous because of a semicolon",
     ))
 }
@@ -120,56 +120,56 @@ fn find<'c>(
 #[cold]
 fn check_decoded<'c>(
     shared: &'c ProxyShared,
-    sent: (&RequestPath<'_>, Found<'c>),
+    sent: (&RequestPath<'_>, ResolvedRoute<'c>),
     decoded: &str,
-    wanted: &Wanted<'_>,
-) -> Result<(), Refusal> {
+    lookup: &MatchInput<'_>,
+) -> Result<(), Rejection> {
     let (_, (_, hit, _)) = sent;
     if has_encoding(hit.path) {
         return Ok(());
     }
     let (routes, slashes) = (&shared.config().routes, shared.config().routing.escaped_slashes);
     let decoded = RequestPath::try_new(decoded, slashes).map_err(bad_path)?;
-    let other = find(
+    let other = find_route(
         shared,
         &decoded,
-        &Wanted {
+        &MatchInput {
             path: decoded.normal(),
-            ..*wanted
+            ..*lookup
         },
     )?;
     match other {
-        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(Refusal::BadRequest(
+        Some(other) if !covers_decoded(sent, (&decoded, other), routes, slashes) => Err(Rejection::BadRequest(
             "the request path is ambiguous because of encoded punctuation",
         )),
         _ => Ok(()),
     }
 }
 
-impl<'c> Routed<'_, 'c> {
-    /// Returns the request as rules see it without a caller. `host` is the `host_name` of its Host field.
+impl<'c> RoutedRequest<'_, 'c> {
+    /// Returns the request as rules see it without a caller. `host` is the `normalize_host` of its Host field.
     #[inline]
-    pub(super) fn subject<'a>(&'a self, destination: &'a Destination, host: &'a str) -> Subject<'a> {
-        let (received, request) = (self.received, self.request);
-        Subject {
-            client: received.client_ip(request.headers()),
+    pub(super) fn subject<'a>(&'a self, destination: &'a Destination, host: &'a str) -> RequestAttrs<'a> {
+        let (context, request) = (self.context, self.request);
+        RequestAttrs {
+            client: context.client_ip(request.headers()),
             caller: None,
             model: None,
-            certificate: &received.connection.peer().certificate,
+            certificate: &context.connection.peer().certificate,
             method: request.method(),
             headers: request.headers(),
             host,
-            path: self.form.of(&self.path),
+            path: self.path_form.select(&self.path),
             counted_path: self.path.counted(),
             query: request.uri().query().unwrap_or_default(),
             route: &self.route.name,
-            upstream: received.shared().name_of(destination),
+            upstream: context.shared().upstream_name(destination),
         }
     }
 
     /// Returns a copy of the method, URI and headers of the request.
-    pub(super) fn without_body(&self) -> Request<Inbound> {
-        let mut copy = Request::new(Inbound::Message(MessageBody::default()));
+    pub(super) fn without_body(&self) -> Request<InboundBody> {
+        let mut copy = Request::new(InboundBody::Http1(Http1Body::default()));
         copy.method_mut().clone_from(self.request.method());
         copy.uri_mut().clone_from(self.request.uri());
         copy.headers_mut().clone_from(self.request.headers());
@@ -178,38 +178,38 @@ impl<'c> Routed<'_, 'c> {
 
     /// Where it goes: where several upstreams share the requests of its route, to the one whose turn it is.
     pub(super) fn next_destination(&self) -> &'c Destination {
-        let worker = self.received.connection.worker();
-        self.route.next_destination(|split| worker.turn(split))
+        let worker = self.context.connection.worker();
+        self.route.next_destination(|split| worker.pick_backend(split))
     }
 
     /// What becomes of the request at `destination`, if its limits have room.
     ///
     /// # Errors
     /// The path that it is to have upstream is none.
-    pub(super) fn step(&self, destination: &'c Destination) -> Result<Step<'c>, Refusal> {
-        let asked = Asked {
+    pub(super) fn action(&self, destination: &'c Destination) -> Result<RouteOutcome<'c>, Rejection> {
+        let original = ActionInput {
             scheme: self.scheme,
             host: self.host,
             path: self.path.normal(),
-            sent: self.request.uri().path_and_query(),
+            target: self.request.uri().path_and_query(),
             headers: self.request.headers(),
             may_keep_dots: self.may_keep_dots,
         };
-        let slashes = self.received.shared().config().routing.escaped_slashes;
-        destination.step(self.matched, &asked, slashes).map_err(bad_path)
+        let slashes = self.context.shared().config().routing.escaped_slashes;
+        destination.resolve(self.path_match, &original, slashes).map_err(bad_path)
     }
 }
 
 /// Who a request is from, for the terms of its route.
-struct Sender<'r, 'c> {
-    received: &'r Received<'c>,
-    request: &'r Request<Inbound>,
+struct RequestVisitor<'r, 'c> {
+    context: &'r RequestContext<'c>,
+    request: &'r Request<InboundBody>,
     scheme: UrlScheme,
 }
 
-impl Visitor for Sender<'_, '_> {
+impl PolicyContext for RequestVisitor<'_, '_> {
     fn client(&self) -> IpAddr {
-        self.received.client_ip(self.request.headers())
+        self.context.client_ip(self.request.headers())
     }
 
     fn scheme(&self) -> UrlScheme {
@@ -217,10 +217,10 @@ impl Visitor for Sender<'_, '_> {
     }
 
     fn new_id(&self, generator: IdGenerator) -> HeaderValue {
-        self.received.connection.worker().new_name(generator)
+        self.context.connection.worker().generate_id(generator)
     }
 }
 
-fn bad_path(error: PathError) -> Refusal {
-    Refusal::BadRequest(error.message())
+fn bad_path(error: PathError) -> Rejection {
+    Rejection::BadRequest(error.message())
 }

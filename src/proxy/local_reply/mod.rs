@@ -9,5 +9,5 @@
 pub(crate) mod refusal;
 mod render;
 
-pub(crate) use refusal::Refusal;
-pub(crate) use render::{Audience, LlmError, refuse};
+pub(crate) use refusal::Rejection;
+pub(crate) use render::{ReplyFormat, LlmError, render_rejection};

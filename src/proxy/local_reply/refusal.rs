@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use http::StatusCode;
 use http::header::HeaderValue;
-use weir_config::Barred;
-use weir_core::DeniedAnswer;
+use weir_config::DenyReason;
+use weir_core::DenialResponse;
 
 use crate::protocol::http1::Violation;
 use crate::telemetry::metrics::RefusalReason;
@@ -13,7 +13,7 @@ use crate::upstream::UpstreamError;
 
 /// Why Weir answers a request itself.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     /// The request is malformed, in the words given.
     BadRequest(&'static str),
     /// No route takes it. The words are Kong's.
@@ -30,27 +30,27 @@ pub(crate) enum Refusal {
     /// Whom it is from may not call the route, in the words given: Kong's.
     Forbidden(&'static str),
     /// Nobody can tell whom its token is from: its issuer has not shown its keys yet.
-    KeysUnknown,
+    JwksUnavailable,
     /// The node is near its memory budget.
     Overloaded,
     /// Authentication could not be carried out, as described.
     AuthService(&'static str),
     /// The limits refuse it, whatever is left of them.
-    Barred(Barred),
+    AccessDenied(DenyReason),
     /// A limit is used up. The words are its rule's, or Kong's.
-    Denied(Arc<DeniedAnswer>),
+    RateLimited(Arc<DenialResponse>),
     /// It has more header fields than allowed.
     TooManyHeaders,
     /// It asks what the server can do in general (RFC 9110 §9.3.7).
     ServerOptions,
     /// It breaks a rule of HTTP/1, or exceeds a limit.
-    Strict(Violation),
+    Protocol(Violation),
     /// It expects something else than `100-continue`.
-    Expectation,
+    ExpectationFailed,
     /// Its body has a transfer coding that Weir cannot pass on.
-    TransferCoding,
+    UnsupportedCoding,
     /// Its route is not for where it comes from.
-    Restricted { status: StatusCode, message: Box<str> },
+    IpRestricted { status: StatusCode, default_message: Box<str> },
     /// A route with `llm` rejects its body or its model, with this status and message.
     Llm(StatusCode, Box<str>),
     /// Its route leads to no upstream, and answers with this status.
@@ -59,7 +59,7 @@ pub(crate) enum Refusal {
     Upstream(UpstreamError),
 }
 
-impl Refusal {
+impl Rejection {
     /// What it is in HTTP, whichever form it is told in.
     pub(crate) fn status(&self) -> StatusCode {
         match self {
@@ -67,15 +67,15 @@ impl Refusal {
             Self::NoRoute => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated { .. } => StatusCode::UNAUTHORIZED,
-            Self::Barred(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::KeysUnknown | Self::Overloaded | Self::AuthService(_) => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Denied(answer) => answer.status,
+            Self::AccessDenied(_) | Self::Forbidden(_) => StatusCode::FORBIDDEN,
+            Self::JwksUnavailable | Self::Overloaded | Self::AuthService(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Self::RateLimited(response) => response.status,
             Self::TooManyHeaders => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::ServerOptions => StatusCode::OK,
-            Self::Strict(violation) => violation.status(),
-            Self::Expectation => StatusCode::EXPECTATION_FAILED,
-            Self::TransferCoding => StatusCode::NOT_IMPLEMENTED,
-            Self::Restricted { status, .. } | Self::Llm(status, _) | Self::NoUpstream(status) => *status,
+            Self::Protocol(violation) => violation.status(),
+            Self::ExpectationFailed => StatusCode::EXPECTATION_FAILED,
+            Self::UnsupportedCoding => StatusCode::NOT_IMPLEMENTED,
+            Self::IpRestricted { status, .. } | Self::Llm(status, _) | Self::NoUpstream(status) => *status,
             Self::Upstream(error) => upstream_status(error),
         }
     }
@@ -85,20 +85,20 @@ impl Refusal {
         Some(match self {
             Self::Llm(StatusCode::FORBIDDEN, _) => RefusalReason::Barred,
             Self::Llm(StatusCode::PAYLOAD_TOO_LARGE, _) => RefusalReason::TooLarge,
-            Self::BadRequest(_) | Self::Llm(..) | Self::Expectation | Self::TransferCoding => {
+            Self::BadRequest(_) | Self::Llm(..) | Self::ExpectationFailed | Self::UnsupportedCoding => {
                 RefusalReason::Malformed
             }
             Self::NoRoute => RefusalReason::NoRoute,
-            Self::Restricted { .. } => RefusalReason::Address,
+            Self::IpRestricted { .. } => RefusalReason::Address,
             Self::MethodNotAllowed => RefusalReason::Method,
             Self::Unauthenticated { .. } => RefusalReason::Unauthenticated,
-            Self::Barred(_) | Self::Forbidden(_) => RefusalReason::Barred,
-            Self::KeysUnknown | Self::AuthService(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
-            Self::Denied(_) => RefusalReason::RateLimit,
+            Self::AccessDenied(_) | Self::Forbidden(_) => RefusalReason::Barred,
+            Self::JwksUnavailable | Self::AuthService(_) | Self::NoUpstream(_) => RefusalReason::Upstream,
+            Self::RateLimited(_) => RefusalReason::RateLimit,
             Self::TooManyHeaders => RefusalReason::TooLarge,
             // Overload has its own counter.
             Self::ServerOptions | Self::Overloaded => return None,
-            Self::Strict(violation) => reason_of(*violation),
+            Self::Protocol(violation) => violation_reason(*violation),
             Self::Upstream(UpstreamError::ClientStalled) => RefusalReason::TooSlow,
             Self::Upstream(UpstreamError::ClientGone) => RefusalReason::ClientGone,
             Self::Upstream(UpstreamError::BodyTooLarge) => RefusalReason::TooLarge,
@@ -117,16 +117,16 @@ impl Refusal {
     }
 
     /// What is wrong, in the words that the client gets.
-    pub(crate) fn words(&self) -> &str {
+    pub(crate) fn client_message(&self) -> &str {
         match self {
-            Self::Restricted { message, .. } | Self::Llm(_, message) => message,
-            Self::Denied(answer) => &answer.message,
-            _ => self.message(),
+            Self::IpRestricted { default_message: message, .. } | Self::Llm(_, message) => message,
+            Self::RateLimited(response) => &response.message,
+            _ => self.default_message(),
         }
     }
 
     /// What is wrong, in words of Weir's own.
-    pub(crate) fn message(&self) -> &'static str {
+    pub(crate) fn default_message(&self) -> &'static str {
         match self {
             Self::BadRequest(message) | Self::Forbidden(message) | Self::AuthService(message) => message,
             Self::NoRoute => "no Route matched with those values",
@@ -134,16 +134,16 @@ impl Refusal {
             Self::Unauthenticated { has_credential, .. } if *has_credential => "Unauthorized",
             Self::Unauthenticated { .. } => "No API key found in request",
             Self::Overloaded => "the gateway is overloaded",
-            Self::KeysUnknown => "the token issuer's signing keys are not available yet",
-            Self::Barred(Barred::Listed) => "Access denied",
-            Self::Barred(Barred::Unidentified) => "the request is missing a value required for rate limiting",
-            Self::Denied(_) => "API rate limit exceeded",
+            Self::JwksUnavailable => "the token issuer's signing keys are not available yet",
+            Self::AccessDenied(DenyReason::Denylist) => "Access denied",
+            Self::AccessDenied(DenyReason::MissingKey) => "the request is missing a value required for rate limiting",
+            Self::RateLimited(_) => "API rate limit exceeded",
             Self::TooManyHeaders => "too many request headers",
             Self::ServerOptions => "see the Allow header for supported methods",
-            Self::Strict(violation) => violation.message(),
-            Self::Expectation => "unsupported Expect header: only 100-continue is supported",
-            Self::TransferCoding => "unsupported Transfer-Encoding: only chunked is supported",
-            Self::Restricted { .. } => "client IP address not allowed",
+            Self::Protocol(violation) => violation.message(),
+            Self::ExpectationFailed => "unsupported Expect header: only 100-continue is supported",
+            Self::UnsupportedCoding => "unsupported Transfer-Encoding: only chunked is supported",
+            Self::IpRestricted { .. } => "client IP address not allowed",
             Self::Llm(..) => "invalid LLM request",
             Self::NoUpstream(_) => "no upstream available for this route",
             Self::Upstream(error) => upstream_message(error),
@@ -151,7 +151,7 @@ impl Refusal {
     }
 }
 
-fn reason_of(violation: Violation) -> RefusalReason {
+fn violation_reason(violation: Violation) -> RefusalReason {
     match violation {
         Violation::Connect => RefusalReason::Method,
         Violation::BodyTooSlow => RefusalReason::TooSlow,
@@ -165,13 +165,13 @@ fn reason_of(violation: Violation) -> RefusalReason {
 
 fn upstream_status(error: &UpstreamError) -> StatusCode {
     match error {
-        UpstreamError::Unresolved(_) | UpstreamError::Overloaded | UpstreamError::Exhausted(_) => {
+        UpstreamError::Unresolved(_) | UpstreamError::Overloaded | UpstreamError::ResourcesExhausted(_) => {
             StatusCode::SERVICE_UNAVAILABLE
         }
         UpstreamError::Connect(_)
         | UpstreamError::TlsHandshake(_)
         | UpstreamError::Broken(_)
-        | UpstreamError::Unusable => StatusCode::BAD_GATEWAY,
+        | UpstreamError::InvalidResponse => StatusCode::BAD_GATEWAY,
         UpstreamError::ConnectTimeout | UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout => {
             StatusCode::GATEWAY_TIMEOUT
         }
@@ -186,14 +186,14 @@ fn upstream_message(error: &UpstreamError) -> &'static str {
         UpstreamError::Unresolved(_) => "failed to resolve the upstream address",
         UpstreamError::Connect(_) | UpstreamError::TlsHandshake(_) => "failed to connect to the upstream",
         UpstreamError::ConnectTimeout => "upstream connect timeout",
-        UpstreamError::Exhausted(_) => {
+        UpstreamError::ResourcesExhausted(_) => {
             "the gateway has insufficient resources to open an upstream connection"
         }
         UpstreamError::Overloaded => "upstream connection limit reached",
         UpstreamError::TotalTimeout => "total request timeout exceeded",
         UpstreamError::ResponseTimeout => "upstream response timeout",
         UpstreamError::Broken(_) => "upstream closed the connection without a valid response",
-        UpstreamError::Unusable => "invalid upstream response",
+        UpstreamError::InvalidResponse => "invalid upstream response",
         UpstreamError::ClientStalled => "timed out waiting for the request body",
         UpstreamError::ClientGone => "client aborted the request",
         UpstreamError::BodyTooLarge => Violation::BodyTooLarge.message(),

@@ -3,41 +3,41 @@
 use bytes::Bytes;
 use http::header::{self, HeaderValue};
 use http::{HeaderMap, Response, StatusCode};
-use weir_core::decide::headers::FieldSink as _;
+use weir_core::decide::headers::HeaderSink as _;
 use weir_core::number::header_value;
 use weir_node::http::grpc;
 use weir_node::http::retry_hint::retry_hint;
 
-use crate::local_reply::refusal::Refusal;
-use crate::protocol::headers::writer::Fields;
+use crate::local_reply::refusal::Rejection;
+use crate::protocol::headers::writer::HeaderWriter;
 
 /// What a client wants to know, beside the refusal itself, about how it is told.
-pub(crate) struct Audience {
-    format: Format,
-    head: bool,
+pub(crate) struct ReplyFormat {
+    format: BodyFormat,
+    is_head: bool,
     pub(crate) is_grpc: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub(super) enum BodyFormat {
     Json,
     Html,
     Xml,
     Plain,
 }
 
-impl Audience {
-    /// Reads how the client wants to be answered; `head` when it wants no body.
-    pub(crate) fn new(headers: &HeaderMap, head: bool) -> Self {
+impl ReplyFormat {
+    /// Reads how the client wants to be answered; `is_head` when it wants no body.
+    pub(crate) fn new(headers: &HeaderMap, is_head: bool) -> Self {
         Self {
             format: accepted_format(headers),
-            head,
+            is_head,
             is_grpc: grpc::is_grpc(headers),
         }
     }
 
     /// Repeats the `Retry-After` of a denial in the header that the client's library reads, unless the operator has set that.
-    pub(crate) fn add_retry_hint(&self, fields: &mut Fields<'_>) {
+    pub(crate) fn add_retry_hint(&self, fields: &mut HeaderWriter<'_>) {
         let hint = fields
             .number(&header::RETRY_AFTER)
             .and_then(|seconds| retry_hint(seconds, self.is_grpc));
@@ -55,13 +55,13 @@ pub(crate) struct LlmError {
 }
 
 impl LlmError {
-    pub(crate) fn of(refusal: &Refusal) -> Self {
-        let code = match refusal {
-            Refusal::Denied(_) => Some("rate_limit_exceeded"),
-            Refusal::Unauthenticated { .. } => Some("invalid_api_key"),
+    pub(crate) fn new(rejection: &Rejection) -> Self {
+        let code = match rejection {
+            Rejection::RateLimited(_) => Some("rate_limit_exceeded"),
+            Rejection::Unauthenticated { .. } => Some("invalid_api_key"),
             _ => None,
         };
-        let message = refusal.words().to_owned();
+        let message = rejection.client_message().to_owned();
         Self { message, code }
     }
 
@@ -84,67 +84,67 @@ impl LlmError {
 }
 
 /// The response that tells `audience` of `refusal`, in a `body` of its text. A route with `llm` has its own form of the error.
-pub(crate) fn refuse<B>(
-    refusal: &Refusal,
-    audience: &Audience,
+pub(crate) fn render_rejection<B>(
+    rejection: &Rejection,
+    format: &ReplyFormat,
     llm: Option<LlmError>,
     request_id: &HeaderValue,
     body: impl FnOnce(Bytes) -> B,
 ) -> Response<B> {
-    if audience.is_grpc && !refusal.status().is_success() {
+    if format.is_grpc && !rejection.status().is_success() {
         let mut response = Response::new(body(Bytes::new()));
-        if let Refusal::Denied(answer) = refusal {
-            response.headers_mut().extend(answer.headers.iter().cloned());
+        if let Rejection::RateLimited(denial) = rejection {
+            response.headers_mut().extend(denial.headers.iter().cloned());
         }
-        grpc::tell(&mut response, refusal.status(), refusal.words());
+        grpc::set_error(&mut response, rejection.status(), rejection.client_message());
         return response;
     }
-    let (content_type, text) = match refusal {
-        Refusal::Denied(answer) if answer.content_type.is_some() => {
-            (answer.content_type.clone(), answer.message.clone())
+    let (content_type, text) = match rejection {
+        Rejection::RateLimited(denial) if denial.content_type.is_some() => {
+            (denial.content_type.clone(), denial.message.clone())
         }
         _ => {
             let (content_type, text) = match llm {
-                Some(error) => error.render(refusal.status(), request_id),
-                None => render(audience.format, refusal.words(), refusal.fault(), request_id),
+                Some(error) => error.render(rejection.status(), request_id),
+                None => render(format.format, rejection.client_message(), rejection.fault(), request_id),
             };
             (Some(HeaderValue::from_static(content_type)), text)
         }
     };
     let length = header_value(text.len() as u64);
-    let text = if audience.head { Bytes::new() } else { text.into() };
+    let text = if format.is_head { Bytes::new() } else { text.into() };
     let mut response = Response::new(body(text));
-    *response.status_mut() = refusal.status();
+    *response.status_mut() = rejection.status();
     let headers = response.headers_mut();
     if let Some(content_type) = content_type {
         headers.insert(header::CONTENT_TYPE, content_type);
     }
     headers.insert(header::CONTENT_LENGTH, length);
-    if let Refusal::Unauthenticated { challenges, .. } = refusal {
+    if let Rejection::Unauthenticated { challenges, .. } = rejection {
         for challenge in challenges {
             headers.append(header::WWW_AUTHENTICATE, challenge.clone());
         }
     }
-    if matches!(refusal, Refusal::ServerOptions) || refusal.status() == StatusCode::METHOD_NOT_ALLOWED {
+    if matches!(rejection, Rejection::ServerOptions) || rejection.status() == StatusCode::METHOD_NOT_ALLOWED {
         let allowed = HeaderValue::from_static("GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS");
         headers.insert(header::ALLOW, allowed);
     }
-    if let Refusal::Denied(answer) = refusal {
-        headers.extend(answer.headers.iter().cloned());
+    if let Rejection::RateLimited(denial) = rejection {
+        headers.extend(denial.headers.iter().cloned());
     }
     response
 }
 
 /// `message` may be an operator's, and `request_id` a trusted proxy's: neither ends a string or a tag.
 pub(super) fn render(
-    format: Format,
+    format: BodyFormat,
     message: &str,
     fault: Option<&str>,
     request_id: &HeaderValue,
 ) -> (&'static str, String) {
     let id = request_id.to_str().unwrap_or_default();
     match format {
-        Format::Json => {
+        BodyFormat::Json => {
             let body = JsonError {
                 message,
                 request_id: id,
@@ -154,16 +154,16 @@ pub(super) fn render(
             text.push('\n');
             ("application/json; charset=utf-8", text)
         }
-        Format::Html => {
-            let (message, id) = (markup(message), markup(id));
+        BodyFormat::Html => {
+            let (message, id) = (escape_markup(message), escape_markup(id));
             let fault = fault.map_or(String::new(), |fault| format!("<p>Fault: {fault}</p>\n"));
             let text = format!(
                 "<!doctype html>\n<title>Error</title>\n<h1>{message}</h1>\n<p>Request id: {id}</p>\n{fault}"
             );
             ("text/html; charset=utf-8", text)
         }
-        Format::Xml => {
-            let (message, id) = (markup(message), markup(id));
+        BodyFormat::Xml => {
+            let (message, id) = (escape_markup(message), escape_markup(id));
             let fault = fault.map_or(String::new(), |fault| format!("  <fault>{fault}</fault>\n"));
             let text = format!(
                 "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<error>\n  <message>{message}</message>\n  \
@@ -171,7 +171,7 @@ pub(super) fn render(
             );
             ("application/xml; charset=utf-8", text)
         }
-        Format::Plain => {
+        BodyFormat::Plain => {
             let fault = fault.map_or(String::new(), |fault| format!("fault: {fault}\n"));
             let text = format!("{message}\nrequest_id: {id}\n{fault}");
             ("text/plain; charset=utf-8", text)
@@ -189,32 +189,32 @@ struct JsonError<'a> {
 }
 
 /// `text` between tags.
-fn markup(text: &str) -> String {
+fn escape_markup(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }
 
 /// The first format in `Accept` that we have; JSON without one. Preference values are not weighed, as the
 /// order says the same in practice, but a refused type (`q=0`) is skipped.
-pub(super) fn accepted_format(headers: &HeaderMap) -> Format {
+pub(super) fn accepted_format(headers: &HeaderMap) -> BodyFormat {
     let lines = headers.get_all(header::ACCEPT).iter();
     lines
         .filter_map(|line| line.to_str().ok())
         .flat_map(|line| line.split(','))
         .filter_map(|range| {
             let (media_type, parameters) = range.split_once(';').unwrap_or((range, ""));
-            let refused = parameters.trim().trim_end_matches(['0', '.']) == "q=";
-            format_of(media_type.trim()).filter(|_| !refused)
+            let is_excluded = parameters.trim().trim_end_matches(['0', '.']) == "q=";
+            parse_media_type(media_type.trim()).filter(|_| !is_excluded)
         })
         .next()
-        .unwrap_or(Format::Json)
+        .unwrap_or(BodyFormat::Json)
 }
 
-fn format_of(media_type: &str) -> Option<Format> {
+fn parse_media_type(media_type: &str) -> Option<BodyFormat> {
     match media_type {
-        "application/json" | "application/*" | "*/*" => Some(Format::Json),
-        "text/html" => Some(Format::Html),
-        "application/xml" | "text/xml" => Some(Format::Xml),
-        "text/plain" | "text/*" => Some(Format::Plain),
+        "application/json" | "application/*" | "*/*" => Some(BodyFormat::Json),
+        "text/html" => Some(BodyFormat::Html),
+        "application/xml" | "text/xml" => Some(BodyFormat::Xml),
+        "text/plain" | "text/*" => Some(BodyFormat::Plain),
         _ => None,
     }
 }

@@ -6,30 +6,30 @@ use std::sync::Arc;
 use http::{HeaderMap, StatusCode, Uri};
 use weir_auth::Caller;
 use weir_config::request::path::{EscapedSlashes, PathError};
-use weir_config::{PartAction, PathMatch, RouteConfig, RoutePart};
-use weir_node::Tally;
+use weir_config::{SplitAction, PathMatch, RouteConfig, WeightedAction};
+use weir_node::Sharded;
 
-use super::action::{Action, Asked, Forwarding, Step, UpstreamsByName};
-use super::policy::authentication::announce;
+use super::action::{Action, ActionInput, Forwarding, RouteOutcome, UpstreamsByName};
+use super::policy::authentication::set_consumer_headers;
 use crate::rate_limit::charge::ChargePlan;
-use crate::telemetry::metrics::Responses;
+use crate::telemetry::metrics::ResponseCounts;
 
 /// What requests are counted as, which depends on their upstream.
-pub(crate) type Counted = (ChargePlan, Arc<Tally<Responses>>);
+pub(crate) type Accounting = (ChargePlan, Arc<Sharded<ResponseCounts>>);
 
 /// A place that requests of a route go to.
 pub(crate) struct Destination {
     /// The charges that limits make there.
-    pub(crate) plan: ChargePlan,
+    pub(crate) charge_plan: ChargePlan,
     /// What the responses are counted in.
-    pub(crate) responses: Arc<Tally<Responses>>,
+    pub(crate) responses: Arc<Sharded<ResponseCounts>>,
     pub(super) action: Action,
 }
 
 impl Destination {
-    pub(super) fn new((plan, responses): Counted, action: Action) -> Self {
+    pub(super) fn new((plan, responses): Accounting, action: Action) -> Self {
         Self {
-            plan,
+            charge_plan: plan,
             responses,
             action,
         }
@@ -39,7 +39,7 @@ impl Destination {
     pub(crate) fn upstream(&self) -> Option<usize> {
         match &self.action {
             Action::Forward(forwarding) => Some(forwarding.upstream),
-            Action::Redirect(_) | Action::Respond(_) | Action::Refuse(_) => None,
+            Action::Redirect(_) | Action::Respond(_) | Action::Reject(_) => None,
         }
     }
 
@@ -51,12 +51,12 @@ impl Destination {
         caller: Option<&Caller<'_>>,
     ) -> HeaderMap {
         let (mut forwarded, mut copy) = (headers.clone(), headers.clone());
-        announce(caller, &mut forwarded);
+        set_consumer_headers(caller, &mut forwarded);
         if let Action::Forward(forwarding) = &self.action {
-            forwarding.change_request(&mut forwarded, uri, caller);
-            forwarding.change_for_upstream(&mut forwarded, uri, caller);
+            forwarding.rewrite_headers(&mut forwarded, uri, caller);
+            forwarding.rewrite_for_upstream(&mut forwarded, uri, caller);
         }
-        for name in self.plan.identity_headers() {
+        for name in self.charge_plan.identity_headers() {
             copy.remove(name);
             for value in forwarded.get_all(name) {
                 copy.append(name, value.clone());
@@ -76,50 +76,50 @@ impl Destination {
     ///
     /// # Errors
     /// When the path that it is to have is none.
-    pub(crate) fn step(
+    pub(crate) fn resolve(
         &self,
         matched: &PathMatch,
-        asked: &Asked<'_>,
+        request: &ActionInput<'_>,
         slashes: EscapedSlashes,
-    ) -> Result<Step<'_>, PathError> {
-        self.action.step(matched, asked, slashes)
+    ) -> Result<RouteOutcome<'_>, PathError> {
+        self.action.resolve(matched, request, slashes)
     }
 }
 
 /// Several places that share the requests of a route.
-pub(crate) struct Split {
+pub(crate) struct WeightedSplit {
     /// Names it: the same for as long as its route has these weights.
     pub(super) key: u64,
     /// Those of the places, in their order.
     pub(super) weights: Box<[u32]>,
-    pub(super) among: Box<[Destination]>,
+    pub(super) destinations: Box<[Destination]>,
 }
 
-impl Split {
+impl WeightedSplit {
     /// The `parts` of `route`, whose requests are `counted` by their upstream.
     pub(super) fn new(
         route: &RouteConfig,
-        parts: &[RoutePart],
+        parts: &[WeightedAction],
         upstreams: &UpstreamsByName<'_>,
-        counted: impl Fn(Option<&str>) -> Counted,
+        accounting: impl Fn(Option<&str>) -> Accounting,
     ) -> Self {
         let weights: Box<[u32]> = parts.iter().map(|part| part.weight).collect();
         let mut hasher = DefaultHasher::new();
         (&route.name, &weights).hash(&mut hasher);
-        let destination = |part: &RoutePart| match &part.action {
-            PartAction::Forward(forward) => {
+        let destination = |part: &WeightedAction| match &part.action {
+            SplitAction::Forward(forward) => {
                 let forwarding = Forwarding::new(forward, &route.matches, upstreams);
-                Destination::new(counted(Some(&forward.upstream)), Action::Forward(forwarding))
+                Destination::new(accounting(Some(&forward.upstream)), Action::Forward(forwarding))
             }
-            PartAction::Refuse(status) => Destination::new(counted(None), Action::Refuse(*status)),
+            SplitAction::Refuse(status) => Destination::new(accounting(None), Action::Reject(*status)),
         };
         Self {
             key: hasher.finish(),
-            among: parts.iter().map(destination).collect(),
+            destinations: parts.iter().map(destination).collect(),
             weights,
         }
     }
 }
 
 /// What a route answers that has nowhere to send its requests, as Gateway API has it.
-pub(super) const NOWHERE: StatusCode = StatusCode::INTERNAL_SERVER_ERROR;
+pub(super) const NO_UPSTREAM_STATUS: StatusCode = StatusCode::INTERNAL_SERVER_ERROR;

@@ -6,13 +6,13 @@ use http::{HeaderMap, Response, StatusCode};
 use weir_config::FixedResponse;
 
 /// A fixed response, ready to be sent any number of times without a copy.
-pub(super) struct Prepared {
+pub(super) struct StaticResponse {
     status: StatusCode,
     content_type: HeaderValue,
     body: Bytes,
 }
 
-impl Prepared {
+impl StaticResponse {
     pub(super) fn new(response: &FixedResponse) -> Self {
         Self {
             status: response.status,
@@ -21,13 +21,13 @@ impl Prepared {
         }
     }
 
-    pub(super) fn answer(&self) -> OwnAnswer {
+    pub(super) fn response(&self) -> DirectResponse {
         let content_type = self.content_type.clone();
-        OwnAnswer {
+        DirectResponse {
             status: self.status,
             content_type: Some(content_type).filter(|_| !self.body.is_empty()),
             location: None,
-            fields: HeaderMap::new(),
+            headers: HeaderMap::new(),
             body: self.body.clone(),
         }
     }
@@ -35,20 +35,20 @@ impl Prepared {
 
 /// What a route answers by itself.
 #[derive(Default)]
-pub(crate) struct OwnAnswer {
+pub(crate) struct DirectResponse {
     status: StatusCode,
     content_type: Option<HeaderValue>,
     location: Option<HeaderValue>,
     /// What else the head says.
-    fields: HeaderMap,
+    headers: HeaderMap,
     body: Bytes,
 }
 
-impl OwnAnswer {
+impl DirectResponse {
     /// An answer that says all in its head.
-    pub(crate) fn fields(fields: HeaderMap) -> Self {
+    pub(crate) fn headers(fields: HeaderMap) -> Self {
         Self {
-            fields,
+            headers: fields,
             ..Self::default()
         }
     }
@@ -59,7 +59,7 @@ impl OwnAnswer {
         Self {
             content_type: Some(HeaderValue::from_static("application/json")),
             body: body.into(),
-            ..Self::fields(fields.into_iter().collect())
+            ..Self::headers(fields.into_iter().collect())
         }
     }
 
@@ -85,14 +85,14 @@ impl OwnAnswer {
         let text = if is_head { Bytes::new() } else { self.body };
         let mut response = Response::new(body(text));
         *response.status_mut() = self.status;
-        *response.headers_mut() = self.fields;
+        *response.headers_mut() = self.headers;
         let headers = response.headers_mut();
-        let fields = [
+        let standard = [
             (header::CONTENT_TYPE, self.content_type),
             (header::LOCATION, self.location),
             (header::CONTENT_LENGTH, Some(length).filter(|_| has_length)),
         ];
-        for (name, value) in fields {
+        for (name, value) in standard {
             if let Some(value) = value {
                 headers.insert(name, value);
             }

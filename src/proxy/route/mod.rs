@@ -26,16 +26,16 @@ mod weighted_split;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use action::{Asked, Forwarding, Step, UpstreamsByName, by_name};
-pub(crate) use destination::{Destination, Split};
-pub(crate) use direct_response::OwnAnswer;
+pub(crate) use action::{ActionInput, Forwarding, RouteOutcome, UpstreamsByName, index_upstreams};
+pub(crate) use destination::{Destination, WeightedSplit};
+pub(crate) use direct_response::DirectResponse;
 pub(crate) use llm::LlmRoute;
-pub(crate) use matching::candidate::{Wanted, meets_conditions};
-pub(crate) use matching::host::host_name;
-pub(crate) use matching::router::{Hit, Router};
+pub(crate) use matching::candidate::{MatchInput, meets_conditions};
+pub(crate) use matching::host::normalize_host;
+pub(crate) use matching::router::{MatchedRoute, Router};
 pub(crate) use path::dot_segments::may_keep_dots;
-pub(crate) use path::escaped_slashes::make_no_difference;
-pub(crate) use path::parameters::{Found, PathForm, covers_decoded, has_encoding, route_with_parameters};
-pub(crate) use policy::checks::{Marks, Visitor};
+pub(crate) use path::escaped_slashes::are_harmless;
+pub(crate) use path::parameters::{ResolvedRoute, PathForm, covers_decoded, has_encoding, route_with_parameters};
+pub(crate) use policy::checks::{PolicyState, PolicyContext};
 pub(crate) use state::RouteState;
-pub(crate) use weighted_split::Turns;
+pub(crate) use weighted_split::SplitBalancer;

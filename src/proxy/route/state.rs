@@ -6,14 +6,14 @@ use std::net::IpAddr;
 use http::{HeaderMap, Method};
 use weir_config::{BasicAuth, ExternalAuth, ResponseChanges, RouteAction, RouteConfig};
 
-use crate::local_reply::Refusal;
-use crate::protocol::headers::title_case::Capitals;
+use crate::local_reply::Rejection;
+use crate::protocol::headers::title_case::TitleCase;
 use crate::route::action::{Action, UpstreamsByName};
-use crate::route::destination::{Counted, Destination, Split};
-use crate::route::direct_response::OwnAnswer;
+use crate::route::destination::{Accounting, Destination, WeightedSplit};
+use crate::route::direct_response::DirectResponse;
 use crate::route::llm::LlmRoute;
-use crate::route::policy::authentication::Authentication;
-use crate::route::policy::checks::{Marks, Terms, Visitor};
+use crate::route::policy::authentication::RouteAuth;
+use crate::route::policy::checks::{PolicyState, PolicyChecks, PolicyContext};
 use crate::route::rewrite;
 
 /// One route, with what is known of its requests beforehand.
@@ -22,9 +22,9 @@ pub(crate) struct RouteState {
     /// What it changes of responses, if anything.
     response_changes: Option<Box<ResponseChanges>>,
     /// How the names of their fields are spelt, where that is in capitals.
-    pub(crate) capitals: Capitals,
+    pub(crate) title_case: TitleCase,
     /// How its requests prove whom they are from.
-    pub(crate) authentication: Option<Authentication>,
+    pub(crate) authentication: Option<RouteAuth>,
     /// Its external authentication, with the index of that service's upstream.
     pub(crate) external_auth: Option<Box<(usize, ExternalAuth)>>,
     pub(crate) basic_auth: Option<Box<BasicAuth>>,
@@ -32,8 +32,8 @@ pub(crate) struct RouteState {
     pub(crate) llm: Option<Box<LlmRoute>>,
     /// Where its requests go; of those that several share, where they are before one of these takes them, and where none does.
     pub(crate) destination: Destination,
-    split: Option<Box<Split>>,
-    terms: Option<Box<Terms>>,
+    split: Option<Box<WeightedSplit>>,
+    policies: Option<Box<PolicyChecks>>,
 }
 
 impl RouteState {
@@ -44,12 +44,12 @@ impl RouteState {
     pub(crate) fn new(
         config: &RouteConfig,
         upstreams: &UpstreamsByName<'_>,
-        authentication: Option<Authentication>,
-        counted: impl Fn(Option<&str>) -> Counted,
+        authentication: Option<RouteAuth>,
+        accounting: impl Fn(Option<&str>) -> Accounting,
     ) -> Self {
         let action = Action::new(config, upstreams);
         let split = match &config.action {
-            RouteAction::Split(parts) => Some(Split::new(config, parts, upstreams, &counted)),
+            RouteAction::Split(parts) => Some(WeightedSplit::new(config, parts, upstreams, &accounting)),
             _ => None,
         };
         let changes = Some(&config.response_headers).filter(|changes| !changes.headers.is_empty());
@@ -63,11 +63,11 @@ impl RouteState {
             basic_auth: config.terms.basic_auth.clone().map(Box::new),
             tls_passthrough: config.terms.tls_passthrough,
             llm: None,
-            destination: Destination::new(counted(config.upstream()), action),
+            destination: Destination::new(accounting(config.upstream()), action),
             split: split.map(Box::new),
-            terms: Terms::new(&config.terms),
+            policies: PolicyChecks::new(&config.terms),
             name: config.name.clone(),
-            capitals: Capitals::new(&config.response_headers.headers.spellings),
+            title_case: TitleCase::new(&config.response_headers.headers.spellings),
             response_changes: changes.cloned().map(Box::new),
             authentication,
         }
@@ -76,8 +76,8 @@ impl RouteState {
     /// Overrides the `idle_timeout` of its upstreams, if the route has a `timeout` of its own.
     pub(crate) fn with_idle_timeout(mut self, timeout: Option<std::time::Duration>) -> Self {
         if let Some(timeout) = timeout {
-            let among = self.split.iter_mut().flat_map(|split| &mut split.among);
-            for destination in among.chain([&mut self.destination]) {
+            let destinations = self.split.iter_mut().flat_map(|split| &mut split.destinations);
+            for destination in destinations.chain([&mut self.destination]) {
                 destination.set_idle_timeout(timeout);
             }
         }
@@ -85,18 +85,18 @@ impl RouteState {
     }
 
     /// Where the next request goes. Where several share them, `turn` says which of these gets it.
-    pub(crate) fn next_destination(&self, turn: impl FnOnce(&Split) -> Option<usize>) -> &Destination {
+    pub(crate) fn next_destination(&self, pick: impl FnOnce(&WeightedSplit) -> Option<usize>) -> &Destination {
         let Some(split) = &self.split else {
             return &self.destination;
         };
-        let next = turn(split).and_then(|place| split.among.get(place));
+        let next = pick(split).and_then(|index| split.destinations.get(index));
         next.unwrap_or(&self.destination)
     }
 
     /// Every place that its requests may go to.
     pub(crate) fn destinations(&self) -> impl Iterator<Item = &Destination> {
-        let among = self.split.iter().flat_map(|split| &split.among);
-        iter::once(&self.destination).chain(among)
+        let destinations = self.split.iter().flat_map(|split| &split.destinations);
+        iter::once(&self.destination).chain(destinations)
     }
 
     /// Whether the request meets the route's terms; an answer if it was only asked about them.
@@ -106,58 +106,58 @@ impl RouteState {
     pub(crate) fn admit(
         &self,
         request: (&Method, &HeaderMap),
-        visitor: &impl Visitor,
-        marks: &mut Marks,
-    ) -> Result<Option<OwnAnswer>, Refusal> {
-        match &self.terms {
-            Some(terms) => terms.admit(request, visitor, marks),
+        context: &impl PolicyContext,
+        state: &mut PolicyState,
+    ) -> Result<Option<DirectResponse>, Rejection> {
+        match &self.policies {
+            Some(policies) => policies.admit(request, context, state),
             None => Ok(None),
         }
     }
 
     /// Whether its `ip_restriction` admits `client`.
     pub(crate) fn admits_address(&self, client: IpAddr) -> bool {
-        self.terms
+        self.policies
             .as_ref()
-            .is_none_or(|terms| terms.admits_address(client))
+            .is_none_or(|policies| policies.admits_address(client))
     }
 
     /// Whether its `user_agents` admits a request with `headers`.
     pub(crate) fn admits_agent(&self, headers: &HeaderMap) -> bool {
-        self.terms
+        self.policies
             .as_ref()
-            .is_none_or(|terms| terms.admits_agent(headers))
+            .is_none_or(|policies| policies.admits_agent(headers))
     }
 
     /// The most bytes that the route allows the body of a request.
     pub(crate) fn body_bytes_max(&self) -> Option<u64> {
-        self.terms.as_ref()?.body_bytes_max()
+        self.policies.as_ref()?.body_bytes_max()
     }
 
     /// Whether it may look at any field of a request on its way upstream.
-    pub(crate) fn looks_at_requests(&self) -> bool {
-        self.terms.is_some() || self.authentication.is_some()
+    pub(crate) fn needs_request_headers(&self) -> bool {
+        self.policies.is_some() || self.authentication.is_some()
     }
 
     /// Whether it may look at any field of a response.
-    pub(crate) fn looks_at_responses(&self) -> bool {
-        self.terms.is_some() || self.response_changes.is_some()
+    pub(crate) fn needs_response_headers(&self) -> bool {
+        self.policies.is_some() || self.response_changes.is_some()
     }
 
     /// Adds to a request that goes upstream what it was marked with.
-    pub(crate) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
-        if let Some(terms) = &self.terms {
-            terms.mark_request(marks, headers);
+    pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
+        if let Some(policies) = &self.policies {
+            policies.apply_to_request(state, headers);
         }
     }
 
     /// Makes the changes that the route makes to responses; `is_refusal` tells an error of Weir's own.
-    pub(crate) fn change_response(&self, marks: &Marks, headers: &mut HeaderMap, is_refusal: bool) {
-        if let Some(terms) = &self.terms {
-            terms.mark_response(marks, headers);
+    pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap, is_rejection: bool) {
+        if let Some(policies) = &self.policies {
+            policies.apply_to_response(state, headers);
         }
         if let Some(changes) = &self.response_changes
-            && (changes.always || !is_refusal)
+            && (changes.always || !is_rejection)
         {
             rewrite::headers::apply(&changes.headers, headers);
         }

@@ -5,35 +5,35 @@ use std::collections::HashMap;
 
 use rand::{Rng as _, RngCore};
 
-use super::Split;
+use super::WeightedSplit;
 use crate::upstream::RoundRobin;
 
 /// Most routes that are remembered: more than there can be. Those that are gone are forgotten with all others.
 const SPLITS_MAX: usize = 20_000;
 /// Most turns by which a worker begins somewhere within a round, so that workers do not all begin with the same upstream.
-const BEGINNING_MAX: usize = 256;
+const START_OFFSET_MAX: usize = 256;
 
 /// The turns of all routes. They outlast a configuration: else an upstream that gets one request in a hundred would get none
 /// where something changes every hundred requests.
 #[derive(Default)]
-pub(crate) struct Turns(RefCell<HashMap<u64, RoundRobin>>);
+pub(crate) struct SplitBalancer(RefCell<HashMap<u64, RoundRobin>>);
 
-impl Turns {
+impl SplitBalancer {
     /// The place of `split` that gets the next request; `None` where none has a weight.
-    pub(crate) fn next(&self, split: &Split, rng: &mut impl RngCore) -> Option<usize> {
-        let mut turns = self.0.borrow_mut();
-        if turns.len() >= SPLITS_MAX && !turns.contains_key(&split.key) {
-            turns.clear();
+    pub(crate) fn next(&self, split: &WeightedSplit, rng: &mut impl RngCore) -> Option<usize> {
+        let mut states = self.0.borrow_mut();
+        if states.len() >= SPLITS_MAX && !states.contains_key(&split.key) {
+            states.clear();
         }
-        let begin = || {
-            let mut turns = RoundRobin::new(&split.weights, 0);
-            for _ in 0..rng.random_range(0..BEGINNING_MAX) {
-                turns.next(&split.weights, |_| true);
+        let init = || {
+            let mut states = RoundRobin::new(&split.weights, 0);
+            for _ in 0..rng.random_range(0..START_OFFSET_MAX) {
+                states.next(&split.weights, |_| true);
             }
-            turns
+            states
         };
-        let turns = turns.entry(split.key).or_insert_with(begin);
-        turns.next(&split.weights, |_| true)
+        let states = states.entry(split.key).or_insert_with(init);
+        states.next(&split.weights, |_| true)
     }
 }
 
@@ -45,11 +45,11 @@ mod tests {
 
     use super::*;
 
-    fn split(key: u64, weights: &[u32]) -> Split {
-        Split {
+    fn split(key: u64, weights: &[u32]) -> WeightedSplit {
+        WeightedSplit {
             key,
             weights: weights.into(),
-            among: Box::default(),
+            destinations: Box::default(),
         }
     }
 
@@ -59,8 +59,8 @@ mod tests {
             weights in (0_u32..=1_000_000, 1_u32..=1_000_000), seed in any::<u64>(), count in 1_u32..500
         ) {
             let split = split(1, &[weights.0, weights.1]);
-            let (turns, mut rng) = (Turns::default(), SmallRng::seed_from_u64(seed));
-            let next = |_| turns.next(&split, &mut rng);
+            let (states, mut rng) = (SplitBalancer::default(), SmallRng::seed_from_u64(seed));
+            let next = |_| states.next(&split, &mut rng);
             let first = (0..count).map(next).filter(|next| *next == Some(0)).count();
             let due = f64::from(count) * f64::from(weights.0) / f64::from(weights.0 + weights.1);
             prop_assert!((first as f64 - due).abs() <= 1.0, "{first} for {due}");
@@ -68,13 +68,13 @@ mod tests {
     }
 
     #[test]
-    fn without_any_weight_it_is_nobodys_turn_and_too_many_routes_are_forgotten() {
-        let (turns, mut rng) = (Turns::default(), SmallRng::seed_from_u64(7));
-        assert_eq!(turns.next(&split(1, &[]), &mut rng), None);
-        assert_eq!(turns.next(&split(2, &[0, 0]), &mut rng), None);
+    fn zero_weights_select_nothing_and_too_many_routes_clear_the_state() {
+        let (states, mut rng) = (SplitBalancer::default(), SmallRng::seed_from_u64(7));
+        assert_eq!(states.next(&split(1, &[]), &mut rng), None);
+        assert_eq!(states.next(&split(2, &[0, 0]), &mut rng), None);
         for key in 0..SPLITS_MAX as u64 + 9 {
-            assert!(turns.next(&split(key, &[1]), &mut rng).is_some());
+            assert!(states.next(&split(key, &[1]), &mut rng).is_some());
         }
-        assert!(turns.0.borrow().len() <= SPLITS_MAX);
+        assert!(states.0.borrow().len() <= SPLITS_MAX);
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU8, AtomicU64};
 
-use weir_node::memory::usage::{Usage, default_budget_bytes};
+use weir_node::memory::usage::{MemoryUsage, default_budget_bytes};
 
 /// Percentages of the budget at which each level above `Normal` starts.
 const THRESHOLD_PERCENTS: [u64; 3] = [70, 85, 100];
@@ -31,7 +31,7 @@ pub(crate) enum Pressure {
 
 /// Shared by all workers.
 pub(crate) struct MemoryBudget {
-    usage: Usage,
+    usage: MemoryUsage,
     /// The budget without `proxy.memory_bytes_max`.
     default_bytes: u64,
     bytes_max: AtomicU64,
@@ -66,7 +66,7 @@ impl MemoryBudget {
     pub(crate) fn new() -> Self {
         let default_bytes = default_budget_bytes();
         Self {
-            usage: Usage::open(),
+            usage: MemoryUsage::open(),
             default_bytes,
             bytes_max: AtomicU64::new(default_bytes),
             pressure: AtomicU8::new(Pressure::Normal as u8),
@@ -136,7 +136,7 @@ impl MemoryBudget {
 
     /// Records that one connection's buffered uploads changed from `before` to `after` bytes.
     pub(crate) fn change_upload_bytes(&self, before: usize, after: usize) {
-        change(&self.upload_bytes, before, after);
+        adjust(&self.upload_bytes, before, after);
     }
 
     /// Whether more may be buffered for requests that are not being forwarded yet.
@@ -156,11 +156,11 @@ impl MemoryBudget {
 
     /// Records that one connection's part of them changed from `before` to `after`.
     pub(crate) fn change_waiting_bytes(&self, before: usize, after: usize) {
-        change(&self.waiting_bytes, before, after);
+        adjust(&self.waiting_bytes, before, after);
     }
 }
 
-fn change(total: &AtomicU64, before: usize, after: usize) {
+fn adjust(total: &AtomicU64, before: usize, after: usize) {
     if before != after {
         // The addition wraps, which subtracts for a decrease.
         total.fetch_add((after as u64).wrapping_sub(before as u64), Relaxed);

@@ -4,9 +4,9 @@ use std::cell::Cell;
 
 /// Counts heartbeats, so that requests and idle connections can be dated without reading a clock.
 #[derive(Default)]
-pub(crate) struct Ticks(Cell<u32>);
+pub(crate) struct TickClock(Cell<u32>);
 
-impl Ticks {
+impl TickClock {
     /// Heartbeats since the start; wraps.
     pub(crate) fn now(&self) -> u32 {
         self.0.get()

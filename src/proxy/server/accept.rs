@@ -7,21 +7,21 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
 
-use crate::connection::listener::Entrance;
+use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
 use crate::downstream::serve::serve;
 
 /// One worker's part of a listener.
-pub(crate) struct Listener {
+pub(crate) struct ListenerSocket {
     pub(crate) socket: TcpListener,
-    pub(crate) entrance: Rc<Entrance>,
+    pub(crate) state: Rc<WorkerListener>,
 }
 
 /// Accepts connections for as long as it is polled, once `open` says true or is dropped. At the connection cap it stops
 /// accepting. Whoever is not accepted waits in the kernel's backlog.
-pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<Listener>, mut open: watch::Receiver<bool>) {
+pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<ListenerSocket>, mut open: watch::Receiver<bool>) {
     let _ = open.wait_for(|is_open| *is_open).await;
     let mut is_exhausted = false;
     loop {
@@ -32,9 +32,9 @@ pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<Listener>, mut open:
                 let Ok(permit) = slots.acquire_owned().await else {
                     return;
                 };
-                start(&worker, stream, &listener, peer, permit);
+                spawn_connection(&worker, stream, &listener, peer, permit);
             }
-            Err(error) if is_of_one_connection(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
                 // It goes on until something is closed, and is one thing to know.
                 if !std::mem::replace(&mut is_exhausted, true) {
@@ -47,28 +47,28 @@ pub(crate) async fn accept(worker: Rc<Worker>, listener: Rc<Listener>, mut open:
 }
 
 /// Accepts what waits in the backlog and no more: closing a listener resets the connections in it.
-pub(crate) fn accept_waiting(worker: &Rc<Worker>, listener: &Listener) {
+pub(crate) fn accept_backlog(worker: &Rc<Worker>, listener: &ListenerSocket) {
     let mut cx = Context::from_waker(Waker::noop());
     while let Poll::Ready(Ok((stream, peer))) = listener.socket.poll_accept(&mut cx) {
         let slots = Arc::clone(worker.connection_slots());
         let Ok(permit) = slots.try_acquire_owned() else {
             return;
         };
-        start(worker, stream, listener, peer, permit);
+        spawn_connection(worker, stream, listener, peer, permit);
     }
 }
 
-fn start(
+fn spawn_connection(
     worker: &Rc<Worker>,
     stream: TcpStream,
-    listener: &Listener,
+    listener: &ListenerSocket,
     peer: SocketAddr,
     permit: OwnedSemaphorePermit,
 ) {
-    let registered = worker.register(&listener.entrance, peer.ip(), permit);
+    let registered = worker.register(&listener.state, peer.ip(), permit);
     let plan = registered.connection.plan();
-    let Some(terms) = plan.terms.get(listener.entrance.place()).cloned() else {
+    let Some(settings) = plan.options.get(listener.state.index()).cloned() else {
         return;
     };
-    tokio::task::spawn_local(serve(registered, stream, terms));
+    tokio::task::spawn_local(serve(registered, stream, settings));
 }

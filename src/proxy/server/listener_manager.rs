@@ -7,31 +7,31 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_local};
 
-use super::accept::{self, Listener};
+use super::accept::{self, ListenerSocket};
 use crate::connection::Signal;
-use crate::connection::listener::Entrance;
+use crate::connection::listener::WorkerListener;
 use crate::connection::worker::Worker;
 
 /// The open listeners of a worker.
-pub(crate) struct Reception {
+pub(crate) struct ListenerManager {
     worker: Rc<Worker>,
     /// Connections are accepted once this says true.
     open: watch::Receiver<bool>,
-    accepting: Vec<Accepting>,
+    accept_loops: Vec<AcceptLoop>,
 }
 
-struct Accepting {
-    listener: Rc<Listener>,
+struct AcceptLoop {
+    listener: Rc<ListenerSocket>,
     task: JoinHandle<()>,
 }
 
-impl Reception {
+impl ListenerManager {
     /// Of `worker`, without a listener yet.
     pub(crate) fn new(worker: &Rc<Worker>, open: watch::Receiver<bool>) -> Self {
         Self {
             worker: Rc::clone(worker),
             open,
-            accepting: Vec::new(),
+            accept_loops: Vec::new(),
         }
     }
 
@@ -40,62 +40,62 @@ impl Reception {
     ///
     /// # Errors
     /// The runtime cannot watch a socket. All others are open.
-    pub(crate) fn follow(&mut self) -> io::Result<()> {
+    pub(crate) fn reconcile(&mut self) -> io::Result<()> {
         let plan = self.worker.plan();
-        let entrances = self.worker.entrances();
-        let is_gone = |one: &mut Accepting| one.listener.entrance.is_gone();
-        for gone in self.accepting.extract_if(.., is_gone) {
-            gone.close(&self.worker);
-            let entrance = &gone.listener.entrance;
-            self.worker.signal_from(entrance, Signal::Drain);
-            let patience = plan.shared.config().proxy.drain_timeout;
-            let (worker, entrance) = (Rc::clone(&self.worker), Rc::downgrade(entrance));
+        let states = self.worker.listeners();
+        let is_removed = |one: &mut AcceptLoop| one.listener.state.is_removed();
+        for removed in self.accept_loops.extract_if(.., is_removed) {
+            removed.close(&self.worker);
+            let state = &removed.listener.state;
+            self.worker.signal_listener(state, Signal::Drain);
+            let timeout = plan.shared.config().proxy.drain_timeout;
+            let (worker, state) = (Rc::clone(&self.worker), Rc::downgrade(state));
             spawn_local(async move {
-                tokio::time::sleep(patience).await;
+                tokio::time::sleep(timeout).await;
                 // Nobody else has it once its last connection has ended.
-                if let Some(entrance) = entrance.upgrade() {
-                    cut(&worker, &entrance);
+                if let Some(state) = state.upgrade() {
+                    abort_connections(&worker, &state);
                 }
             });
         }
-        let mut outcome = Ok(());
-        for entrance in entrances {
-            let socket = entrance.listening.take(self.worker.index());
-            let opened = socket.map_or(Ok(()), |socket| self.open(socket, entrance));
-            outcome = outcome.and(opened);
+        let mut result = Ok(());
+        for state in states {
+            let socket = state.listening.take_socket(self.worker.index());
+            let opened = socket.map_or(Ok(()), |socket| self.open(socket, state));
+            result = result.and(opened);
         }
-        outcome
+        result
     }
 
-    fn open(&mut self, socket: std::net::TcpListener, entrance: Rc<Entrance>) -> io::Result<()> {
+    fn open(&mut self, socket: std::net::TcpListener, state: Rc<WorkerListener>) -> io::Result<()> {
         let socket = TcpListener::from_std(socket)?;
-        let listener = Rc::new(Listener { socket, entrance });
+        let listener = Rc::new(ListenerSocket { socket, state });
         let accepting = accept::accept(Rc::clone(&self.worker), Rc::clone(&listener), self.open.clone());
         let task = spawn_local(accepting);
-        self.accepting.push(Accepting { listener, task });
+        self.accept_loops.push(AcceptLoop { listener, task });
         Ok(())
     }
 
     /// Accepts nobody any more.
     pub(crate) fn close(self) {
-        for accepting in self.accepting {
+        for accepting in self.accept_loops {
             accepting.close(&self.worker);
         }
     }
 }
 
-impl Accepting {
+impl AcceptLoop {
     /// Accepts what waits, and nothing more.
     fn close(&self, worker: &Rc<Worker>) {
         self.task.abort();
-        accept::accept_waiting(worker, &self.listener);
+        accept::accept_backlog(worker, &self.listener);
     }
 }
 
-fn cut(worker: &Worker, entrance: &Rc<Entrance>) {
-    let connections = worker.cut_from(entrance);
+fn abort_connections(worker: &Worker, state: &Rc<WorkerListener>) {
+    let connections = worker.abort_listener(state);
     if connections > 0 {
-        let address = entrance.listening.address();
+        let address = state.listening.address();
         weir_telemetry::log::warn!(
             connections, %address,
             "drain of a removed listener timed out; aborted in-flight requests"

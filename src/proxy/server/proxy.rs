@@ -9,18 +9,18 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
 use crate::server;
-use crate::state::generation::{Edition, InForce};
-use crate::state::jwks::IssuerWatch;
-use crate::state::listeners::{Bound, Listening};
+use crate::state::generation::{ConfigGeneration, ActiveConfig};
+use crate::state::jwks::JwksRefresher;
+use crate::state::listeners::{ListenerSet, BoundListener};
 use crate::state::shared::ProxyShared;
-use crate::transport::tls::{Certificates, Watch};
-use crate::upstream::Attendance;
+use crate::transport::tls::{TlsListeners, TlsWatcher};
+use crate::upstream::MaintenanceThread;
 
 /// A running proxy. Dropping it without [`Proxy::stop`] cuts off what is in flight.
 pub struct Proxy {
     addresses: Vec<SocketAddr>,
     workers: Vec<WorkerThread>,
-    pub(super) in_force: Arc<InForce>,
+    pub(super) active: Arc<ActiveConfig>,
 }
 
 struct WorkerThread {
@@ -38,26 +38,26 @@ impl Proxy {
     pub fn start(shared: &Arc<ProxyShared>, open: &watch::Receiver<bool>) -> io::Result<Self> {
         let config = &shared.config;
         let count = config.proxy.workers.max(1);
-        let certificates = Certificates::load(&config.listen, None, shared.metrics());
+        let certificates = TlsListeners::load(&config.listen, None, shared.metrics());
         let certificates = certificates.map_err(io::Error::other)?;
-        shared.upstreams.secure().map_err(io::Error::other)?;
-        let bound = Bound::default();
-        let listeners = bound.follow(&[], &config.listen, count);
+        shared.upstreams.load_tls().map_err(io::Error::other)?;
+        let bound = ListenerSet::default();
+        let listeners = bound.reconcile(&[], &config.listen, count);
         let listeners = listeners.map_err(|error| io::Error::new(error.source.kind(), error))?;
-        let edition = Edition {
+        let generation = ConfigGeneration {
             shared: Arc::clone(shared).into(),
             listeners,
-            certificates: Arc::new(Watch::start(certificates, None, shared.metrics())?),
-            _attendance: Attendance::start(&shared.upstreams, shared.metrics())?,
-            _issuers: IssuerWatch::start(shared.consumers.published(), &config.dns, shared.key_signals())?,
+            certificates: Arc::new(TlsWatcher::start(certificates, None, shared.metrics())?),
+            _upstream_tasks: MaintenanceThread::start(&shared.upstreams, shared.metrics())?,
+            _issuers: JwksRefresher::start(shared.consumers.published(), &config.dns, shared.key_signals())?,
         };
-        let in_force = Arc::new(InForce::new(edition, bound));
-        let spawn = |index| spawn_worker(Arc::clone(&in_force), index, open.clone());
+        let active = Arc::new(ActiveConfig::new(generation, bound));
+        let spawn = |index| spawn_worker(Arc::clone(&active), index, open.clone());
         let workers = (0..count).map(spawn).collect::<io::Result<_>>()?;
         let mut proxy = Self {
             addresses: Vec::new(),
             workers,
-            in_force,
+            active,
         };
         proxy.renew_addresses();
         Ok(proxy)
@@ -69,15 +69,15 @@ impl Proxy {
         &self.addresses
     }
 
-    /// Takes note of where clients can connect, after a [`Successor`](crate::Successor) came into force.
+    /// Takes note of where clients can connect, after a [`NextGeneration`](crate::NextGeneration) came into force.
     pub fn renew_addresses(&mut self) {
-        self.addresses = addresses(&self.in_force.edition().listeners);
+        self.addresses = addresses(&self.active.current().listeners);
     }
 
     /// Serves on, and asks clients to go elsewhere with what follows: HTTP/2 by a GOAWAY, HTTP/1 by `Connection: close` on
     /// each response. New connections are served likewise, HTTP/2 ones until the stop.
     pub fn wind_down(&self) {
-        self.in_force.wind_down();
+        self.active.start_draining();
     }
 
     /// Stops accepting, lets connections finish what is in flight for at most `drain_timeout`, ends the workers, and has the
@@ -89,23 +89,23 @@ impl Proxy {
             let _ = worker.stop.send(drain_timeout);
             threads.push(worker.thread);
         }
-        let shared = self.in_force.edition().shared.clone();
+        let shared = self.active.current().shared.clone();
         let join = move || {
-            let cut_off = threads.into_iter().map(|thread| thread.join().unwrap_or(0)).sum();
-            shared.access_log.iter().for_each(|log| log.finish());
+            let aborted = threads.into_iter().map(|thread| thread.join().unwrap_or(0)).sum();
+            shared.access_log.iter().for_each(|log| log.flush());
             shared.tracer().iter().for_each(|tracer| tracer.finish());
-            cut_off
+            aborted
         };
         tokio::task::spawn_blocking(join).await.unwrap_or(0)
     }
 }
 
-pub(super) fn addresses(listeners: &[Arc<Listening>]) -> Vec<SocketAddr> {
+pub(super) fn addresses(listeners: &[Arc<BoundListener>]) -> Vec<SocketAddr> {
     listeners.iter().map(|listening| listening.address()).collect()
 }
 
 fn spawn_worker(
-    in_force: Arc<InForce>,
+    active: Arc<ActiveConfig>,
     index: usize,
     open: watch::Receiver<bool>,
 ) -> io::Result<WorkerThread> {
@@ -114,8 +114,8 @@ fn spawn_worker(
     let thread = std::thread::Builder::new()
         .name(format!("weir-proxy-{index}"))
         .spawn(move || {
-            let started = move |outcome| drop(report.send(outcome));
-            server::worker_thread::run(in_force, index, open, started, stopped)
+            let started = move |result| drop(report.send(result));
+            server::worker_thread::run(active, index, open, started, stopped)
         })?;
     started
         .recv()

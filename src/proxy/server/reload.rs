@@ -14,16 +14,16 @@ use weir_telemetry::clock::wall_clock;
 
 use super::proxy::addresses;
 use crate::Proxy;
-use crate::state::generation::{Edition, InForce};
-use crate::state::jwks::IssuerWatch;
-use crate::state::listeners::{Listening, NotBound};
-use crate::state::shared::{ProxyShared, Tables};
+use crate::state::generation::{ConfigGeneration, ActiveConfig};
+use crate::state::jwks::JwksRefresher;
+use crate::state::listeners::{BoundListener, BindError};
+use crate::state::shared::{ProxyShared, LookupTables};
 use crate::telemetry::access_log::AccessLog;
-use crate::transport::tls::{Certificates, TlsError, Watch};
-use crate::upstream::{Attendance, Upstreams};
+use crate::transport::tls::{TlsListeners, TlsError, TlsWatcher};
+use crate::upstream::{MaintenanceThread, Upstreams};
 
 /// Longest wait for the addresses of new names. Requests to an upstream whose names have none yet wait by themselves.
-const LOOKUP_MAX: Duration = Duration::from_secs(2);
+const DNS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// Why a configuration did not come into force. Nothing changed.
 #[derive(Debug, Error)]
@@ -65,25 +65,25 @@ pub enum ReloadError {
 
 /// Prepares what may follow the configuration in force.
 #[derive(Clone)]
-pub struct Preparation {
-    in_force: Arc<InForce>,
+pub struct Reloader {
+    active: Arc<ActiveConfig>,
 }
 
 /// A configuration that is ready to come into force.
-pub struct Successor {
-    in_force: Arc<InForce>,
+pub struct NextGeneration {
+    active: Arc<ActiveConfig>,
     config: Arc<Config>,
-    tables: Tables,
+    tables: LookupTables,
     upstreams: Arc<Upstreams>,
-    attendance: Option<Attendance>,
-    issuers: Option<IssuerWatch>,
+    upstream_tasks: Option<MaintenanceThread>,
+    issuers: Option<JwksRefresher>,
     access_log: Option<Arc<AccessLog>>,
-    listeners: Vec<Arc<Listening>>,
-    certificates: Arc<Watch>,
+    listeners: Vec<Arc<BoundListener>>,
+    certificates: Arc<TlsWatcher>,
 }
 
-impl From<NotBound> for ReloadError {
-    fn from(NotBound { address, source }: NotBound) -> Self {
+impl From<BindError> for ReloadError {
+    fn from(BindError { address, source }: BindError) -> Self {
         let error = source;
         Self::Listen { address, error }
     }
@@ -100,24 +100,24 @@ impl Proxy {
     /// # Errors
     /// [`ReloadError`]; nothing changed.
     pub async fn reload(&mut self, config: Config) -> Result<(), ReloadError> {
-        let died = |error| ReloadError::Thread(io::Error::other(error));
-        let preparation = self.preparation();
-        let prepared = tokio::task::spawn_blocking(move || preparation.prepare(config)).await;
-        let successor = prepared.map_err(died)??;
-        successor.looked_up().await;
-        let published = tokio::task::spawn_blocking(move || successor.publish());
-        published.await.map_err(died)?;
+        let thread_error = |error| ReloadError::Thread(io::Error::other(error));
+        let reloader = self.reloader();
+        let prepared = tokio::task::spawn_blocking(move || reloader.prepare(config)).await;
+        let next = prepared.map_err(thread_error)??;
+        next.wait_for_dns().await;
+        let published = tokio::task::spawn_blocking(move || next.publish());
+        published.await.map_err(thread_error)?;
         self.renew_addresses();
         Ok(())
     }
 
     /// Returns a function that reopens the file of the current access log without blocking. It does not keep the proxy alive.
     pub fn access_log_reopener(&self) -> impl Fn() + Send + use<> {
-        let in_force = Arc::downgrade(&self.in_force);
+        let active = Arc::downgrade(&self.active);
         move || {
-            let log = in_force
+            let log = active
                 .upgrade()
-                .and_then(|it| it.edition().shared.access_log.clone());
+                .and_then(|it| it.current().shared.access_log.clone());
             if let Some(log) = log {
                 log.output().reopen();
             }
@@ -126,63 +126,63 @@ impl Proxy {
 
     /// Prepares reloads, on whatever thread. One at a time: each follows what is in force when it begins.
     #[must_use]
-    pub fn preparation(&self) -> Preparation {
-        Preparation {
-            in_force: Arc::clone(&self.in_force),
+    pub fn reloader(&self) -> Reloader {
+        Reloader {
+            active: Arc::clone(&self.active),
         }
     }
 }
 
-impl Preparation {
+impl Reloader {
     /// Does all that could fail, beside what is in force; blocks, and for long where there are many consumers.
     ///
     /// # Errors
     /// [`ReloadError`]; nothing changed.
-    pub fn prepare(&self, config: Config) -> Result<Successor, ReloadError> {
-        let former = self.in_force.edition();
-        let shared = &former.shared;
-        let needing_restart = shared.config.needing_restart(&config);
+    pub fn prepare(&self, config: Config) -> Result<NextGeneration, ReloadError> {
+        let previous = self.active.current();
+        let shared = &previous.shared;
+        let needing_restart = shared.config.restart_changes(&config);
         if !needing_restart.is_empty() {
             return Err(ReloadError::NeedsRestart(needing_restart));
         }
-        if let Some(objection) = config.objection_to(shared.limiter().mode()) {
-            return Err(ReloadError::Mode(objection));
+        if let Some(conflict) = config.mode_conflict(shared.limiter().mode()) {
+            return Err(ReloadError::Mode(conflict));
         }
         let live = shared.limiter().live_windows();
-        if let Some(objection) = config.objection_to_live(&live, shared.limiter().mode()) {
-            return Err(ReloadError::Live(objection));
+        if let Some(conflict) = config.override_conflict(&live, shared.limiter().mode()) {
+            return Err(ReloadError::Live(conflict));
         }
         let upstreams = shared
             .upstreams
-            .followed_by(&config.upstreams, &config.dns, config.proxy.workers);
-        upstreams.secure()?;
+            .reconfigured(&config.upstreams, &config.dns, config.proxy.workers);
+        upstreams.load_tls()?;
         let upstreams = Arc::new(upstreams);
         let access_log = open_log(shared, &config)?;
-        let attendance = Attendance::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
-        let mut tables = Tables::new(&config);
-        let published = tables.published_after(shared);
+        let upstream_tasks = MaintenanceThread::start(&upstreams, shared.metrics()).map_err(ReloadError::Thread)?;
+        let mut tables = LookupTables::new(&config);
+        let published = tables.inherit_keys(shared);
         let issuers =
-            IssuerWatch::start(published, &config.dns, shared.key_signals()).map_err(ReloadError::Thread)?;
-        let (known, metrics) = (Some(&*former.certificates), shared.metrics());
-        let certificates = Certificates::load(&config.listen, known, metrics)?;
+            JwksRefresher::start(published, &config.dns, shared.key_signals()).map_err(ReloadError::Thread)?;
+        let (current, metrics) = (Some(&*previous.certificates), shared.metrics());
+        let certificates = TlsListeners::load(&config.listen, current, metrics)?;
         // Clients may come from here on: nothing that is likely to fail follows.
         let workers = config.proxy.workers.max(1);
         let listeners = self
-            .in_force
-            .bound
-            .follow(&former.listeners, &config.listen, workers)?;
+            .active
+            .listeners
+            .reconcile(&previous.listeners, &config.listen, workers)?;
         // Last, since it says what is in force.
         let certificates = if shared.config.listen == config.listen {
-            Arc::clone(&former.certificates)
+            Arc::clone(&previous.certificates)
         } else {
-            Arc::new(Watch::start(certificates, known, metrics).map_err(ReloadError::Thread)?)
+            Arc::new(TlsWatcher::start(certificates, current, metrics).map_err(ReloadError::Thread)?)
         };
-        Ok(Successor {
-            in_force: Arc::clone(&self.in_force),
+        Ok(NextGeneration {
+            active: Arc::clone(&self.active),
             config: Arc::new(config),
             tables,
             upstreams,
-            attendance,
+            upstream_tasks,
             issuers,
             access_log,
             listeners,
@@ -191,7 +191,7 @@ impl Preparation {
     }
 }
 
-impl Successor {
+impl NextGeneration {
     /// What comes into force.
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
@@ -205,57 +205,57 @@ impl Successor {
     }
 
     /// Waits for the addresses of new names, but not for long.
-    pub async fn looked_up(&self) {
-        let _ = tokio::time::timeout(LOOKUP_MAX, self.upstreams.looked_up()).await;
+    pub async fn wait_for_dns(&self) {
+        let _ = tokio::time::timeout(DNS_WAIT_MAX, self.upstreams.wait_for_lookups()).await;
     }
 
     /// Comes into force. Fails at nothing and waits for nobody, but walks over all counters if rules have changed: no
     /// thread that serves others should do it.
     pub fn publish(self) {
-        let former = self.in_force.edition();
-        let shared = former
+        let previous = self.active.current();
+        let shared = previous
             .shared
-            .followed_by(self.config, self.tables, self.upstreams, self.access_log);
+            .next_generation(self.config, self.tables, self.upstreams, self.access_log);
         shared
             .metrics()
-            .watch(&shared.upstreams, shared.consumers.published());
+            .track_upstreams(&shared.upstreams, shared.consumers.published());
         if let Some(log) = &shared.access_log {
-            shared.metrics().watch_log(log);
+            shared.metrics().track_log(log);
         }
-        report_listeners(&addresses(&former.listeners), &addresses(&self.listeners));
-        self.in_force.publish(Edition {
+        report_listeners(&addresses(&previous.listeners), &addresses(&self.listeners));
+        self.active.publish(ConfigGeneration {
             shared: shared.into(),
             listeners: self.listeners,
             certificates: self.certificates,
-            _attendance: self.attendance,
+            _upstream_tasks: self.upstream_tasks,
             _issuers: self.issuers,
         });
     }
 }
 
-fn report_listeners(former: &[SocketAddr], next: &[SocketAddr]) {
-    for address in next.iter().filter(|address| !former.contains(address)) {
+fn report_listeners(previous: &[SocketAddr], next: &[SocketAddr]) {
+    for address in next.iter().filter(|address| !previous.contains(address)) {
         weir_telemetry::log::info!(%address, "listening");
     }
-    for address in former.iter().filter(|address| !next.contains(address)) {
+    for address in previous.iter().filter(|address| !next.contains(address)) {
         weir_telemetry::log::info!(%address, "stopped listening");
     }
 }
 
 /// A log that keeps its path keeps its queue and thread, so a stalled file neither delays reloads nor costs memory with each one.
-fn open_log(former: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
+fn open_log(previous: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLog>>, ReloadError> {
     let log = &config.access_log;
     let is_file = matches!(log.path, AccessLogPath::File(_));
-    if !is_file && *log == former.config.access_log {
-        return Ok(former.access_log.clone());
+    if !is_file && *log == previous.config.access_log {
+        return Ok(previous.access_log.clone());
     }
-    if let Some((known, format)) = former.access_log.as_ref().zip(log.format)
-        && log.path == former.config.access_log.path
+    if let Some((current, format)) = previous.access_log.as_ref().zip(log.format)
+        && log.path == previous.config.access_log.path
     {
         // The file may have been rotated.
-        known.output().reopen();
+        current.output().reopen();
         return Ok(Some(Arc::new(AccessLog::new(
-            Arc::clone(known.output()),
+            Arc::clone(current.output()),
             format,
             log,
         ))));
@@ -270,10 +270,10 @@ fn open_log(former: &ProxyShared, config: &Config) -> Result<Option<Arc<AccessLo
 impl ProxyShared {
     /// What follows, with `config` in force: the limiter has its rules when this returns. They come first, since
     /// routes are charged by the places that they get; requests of the former routes charge no rule but their own.
-    fn followed_by(
+    fn next_generation(
         &self,
         config: Arc<Config>,
-        tables: Tables,
+        tables: LookupTables,
         upstreams: Arc<Upstreams>,
         access_log: Option<Arc<AccessLog>>,
     ) -> Self {
@@ -288,6 +288,6 @@ impl ProxyShared {
         }
         limiter.set_overflow(config.limits.overflow);
         self.metrics().retain_routes(&config.routes);
-        Self::build(config, tables, self.lasting.clone(), upstreams, access_log)
+        Self::build(config, tables, self.process.clone(), upstreams, access_log)
     }
 }

@@ -29,7 +29,7 @@ impl ClientSlots {
     }
 
     /// Counts a connection of `address`, unless its client has too many. An IPv6 client has a whole /64.
-    pub(crate) fn take(self: &Arc<Self>, address: IpAddr) -> Option<ClientSlot> {
+    pub(crate) fn try_acquire(self: &Arc<Self>, address: IpAddr) -> Option<ClientSlot> {
         let client = match address {
             IpAddr::V4(_) => address,
             IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64))),
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn a_client_has_its_connections_and_no_more_and_an_ipv6_client_is_its_network() {
         let slots = ClientSlots::new(Some(2)).unwrap();
-        let take = |address: &str| slots.take(address.parse().unwrap());
+        let take = |address: &str| slots.try_acquire(address.parse().unwrap());
         let first = take("192.0.2.1");
         let _second = take("192.0.2.1");
         assert!(first.is_some() && take("192.0.2.1").is_none() && take("192.0.2.2").is_some());

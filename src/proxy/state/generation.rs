@@ -1,6 +1,6 @@
 //! The active configuration, and its replacement while workers serve.
 //!
-//! An [`Edition`] is immutable. A reload publishes the next one; each worker derives its own [`Plan`] from it when its next
+//! An [`ConfigGeneration`] is immutable. A reload publishes the next one; each worker derives its own [`WorkerConfig`] from it when its next
 //! request begins, or when it is woken. A request keeps the plan that it began with.
 
 use std::collections::HashMap;
@@ -12,28 +12,28 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 use weir_config::Config;
-use weir_node::memory::deferred_drop::Heavy;
+use weir_node::memory::deferred_drop::DeferredArc;
 
-use super::jwks::IssuerWatch;
-use super::listeners::{Bound, Listening};
+use super::jwks::JwksRefresher;
+use super::listeners::{ListenerSet, BoundListener};
 use super::shared::ProxyShared;
-use crate::runtime::ticks::Ticks;
-use crate::transport::tls::{Terminator, Watch};
-use crate::upstream::{Attendance, Upstream};
+use crate::runtime::ticks::TickClock;
+use crate::transport::tls::{TlsTerminator, TlsWatcher};
+use crate::upstream::{MaintenanceThread, Upstream};
 
 /// What connections to one listener begin with.
-pub(crate) struct Terms {
+pub(crate) struct ListenerOptions {
     /// Ends their TLS; without it they are plain.
-    pub(crate) tls: Option<Arc<Terminator>>,
+    pub(crate) tls: Option<Arc<TlsTerminator>>,
     /// They begin with a PROXY header.
     pub(crate) proxy_protocol: bool,
     /// Some of its routes have `tls_passthrough`.
     pub(crate) has_passthrough: bool,
 }
 
-impl Terms {
+impl ListenerOptions {
     /// Those of each listener of `config`, whose TLS is that of `certificates`.
-    pub(crate) fn of(config: &Config, certificates: &Watch) -> Vec<Self> {
+    pub(crate) fn from_config(config: &Config, certificates: &TlsWatcher) -> Vec<Self> {
         let passthrough: Vec<_> = config
             .routes
             .iter()
@@ -41,7 +41,7 @@ impl Terms {
             .collect();
         let with_tls = config.listen.iter().zip(certificates.terminators());
         let is_auth = |index| config.downstream.forward_auth.contains(&index);
-        let terms = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
+        let options = with_tls.enumerate().map(|(index, (listener, terminator))| Self {
             tls: terminator.cloned(),
             proxy_protocol: listener.proxy_protocol,
             has_passthrough: !is_auth(index)
@@ -53,48 +53,48 @@ impl Terms {
                             .is_some_and(|name| route.listeners.contains(name))
                 }),
         });
-        terms.collect()
+        options.collect()
     }
 }
 
 /// What all workers go by.
-pub(crate) struct Edition {
+pub(crate) struct ConfigGeneration {
     /// Whoever is the last to go by it frees nothing of it: that may be a worker.
-    pub(crate) shared: Heavy<ProxyShared>,
+    pub(crate) shared: DeferredArc<ProxyShared>,
     /// Where clients connect, in the order of the configuration.
-    pub(crate) listeners: Vec<Arc<Listening>>,
+    pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// The TLS of its listeners, whose files are followed.
-    pub(crate) certificates: Arc<Watch>,
+    pub(crate) certificates: Arc<TlsWatcher>,
     /// Looks after its upstreams.
-    pub(crate) _attendance: Option<Attendance>,
+    pub(crate) _upstream_tasks: Option<MaintenanceThread>,
     /// Reads the keys that issuers of tokens publish.
-    pub(crate) _issuers: Option<IssuerWatch>,
+    pub(crate) _issuers: Option<JwksRefresher>,
 }
 
 /// The edition in force.
-pub(crate) struct InForce {
+pub(crate) struct ActiveConfig {
     /// The listeners of all editions.
-    pub(crate) bound: Bound,
-    edition: ArcSwap<Edition>,
+    pub(crate) listeners: ListenerSet,
+    current: ArcSwap<ConfigGeneration>,
     generation: AtomicU64,
-    winds_down: AtomicBool,
+    is_draining: AtomicBool,
     changes: watch::Sender<()>,
 }
 
-impl InForce {
-    /// Begins with `edition`, whose listeners are `bound`.
-    pub(crate) fn new(edition: Edition, bound: Bound) -> Self {
+impl ActiveConfig {
+    /// Begins with `current`, whose listeners are `listeners`.
+    pub(crate) fn new(current: ConfigGeneration, listeners: ListenerSet) -> Self {
         Self {
-            bound,
-            edition: ArcSwap::from_pointee(edition),
+            listeners,
+            current: ArcSwap::from_pointee(current),
             generation: AtomicU64::new(0),
-            winds_down: AtomicBool::new(false),
+            is_draining: AtomicBool::new(false),
             changes: watch::channel(()).0,
         }
     }
 
-    pub(crate) fn edition(&self) -> Arc<Edition> {
-        self.edition.load_full()
+    pub(crate) fn current(&self) -> Arc<ConfigGeneration> {
+        self.current.load_full()
     }
 
     /// Changes with the edition.
@@ -102,29 +102,29 @@ impl InForce {
         self.generation.load(Acquire)
     }
 
-    /// Puts `edition` in force, and wakes the workers.
-    pub(crate) fn publish(&self, edition: Edition) {
-        let former = self.edition.swap(Arc::new(edition));
+    /// Puts `current` in force, and wakes the workers.
+    pub(crate) fn publish(&self, next: ConfigGeneration) {
+        let previous = self.current.swap(Arc::new(next));
         // After the edition: who sees the new number finds what it stands for.
         self.generation.fetch_add(1, Release);
         self.changes.send_replace(());
-        let edition = self.edition();
-        let is_kept = |one: &Arc<Listening>| edition.listeners.iter().any(|kept| Arc::ptr_eq(kept, one));
+        let next = self.current();
+        let is_kept = |one: &Arc<BoundListener>| next.listeners.iter().any(|kept| Arc::ptr_eq(kept, one));
         // A worker that has not heard of one yet never will.
-        for gone in former.listeners.iter().filter(|one| !is_kept(one)) {
-            gone.close();
+        for removed in previous.listeners.iter().filter(|one| !is_kept(one)) {
+            removed.close();
         }
     }
 
     /// Asks clients, from now on, to go elsewhere with what follows, and wakes the workers.
-    pub(crate) fn wind_down(&self) {
-        self.winds_down.store(true, Release);
+    pub(crate) fn start_draining(&self) {
+        self.is_draining.store(true, Release);
         self.changes.send_replace(());
     }
 
     /// Whether clients are asked to go elsewhere.
-    pub(crate) fn winds_down(&self) -> bool {
-        self.winds_down.load(Acquire)
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining.load(Acquire)
     }
 
     /// Tells of every change from now on.
@@ -134,26 +134,26 @@ impl InForce {
 }
 
 /// An edition as one worker uses it.
-pub(crate) struct Plan {
-    pub(crate) shared: Heavy<ProxyShared>,
+pub(crate) struct WorkerConfig {
+    pub(crate) shared: DeferredArc<ProxyShared>,
     /// In the order of the configuration.
     pub(crate) upstreams: Vec<Rc<Upstream>>,
     /// Where clients connect, in the order of the configuration.
-    pub(crate) listeners: Vec<Arc<Listening>>,
+    pub(crate) listeners: Vec<Arc<BoundListener>>,
     /// Of each listener, in the same order.
-    pub(crate) terms: Vec<Rc<Terms>>,
+    pub(crate) options: Vec<Rc<ListenerOptions>>,
     /// At least as old as the edition, so that no successor is missed.
     pub(crate) generation: u64,
 }
 
-impl Plan {
+impl WorkerConfig {
     /// The plan of the worker number `index` for what is in force. It keeps those of the `known` upstreams that the
     /// edition has kept, with their connections.
-    pub(crate) fn new(in_force: &InForce, index: usize, ticks: &Rc<Ticks>, known: &[Rc<Upstream>]) -> Self {
+    pub(crate) fn new(active: &ActiveConfig, index: usize, ticks: &Rc<TickClock>, known: &[Rc<Upstream>]) -> Self {
         // Read before the edition is.
-        let generation = in_force.generation();
-        let edition = in_force.edition();
-        let shared = edition.shared.clone();
+        let generation = active.generation();
+        let current = active.current();
+        let shared = current.shared.clone();
         let workers = shared.config().proxy.workers;
         let known: HashMap<_, _> = known
             .iter()
@@ -164,11 +164,11 @@ impl Plan {
             let new = || Rc::new(Upstream::new(state, (index, workers), ticks));
             kept.cloned().unwrap_or_else(new)
         });
-        let terms = Terms::of(shared.config(), &edition.certificates);
+        let options = ListenerOptions::from_config(shared.config(), &current.certificates);
         Self {
             upstreams: upstreams.collect(),
-            listeners: edition.listeners.clone(),
-            terms: terms.into_iter().map(Rc::new).collect(),
+            listeners: current.listeners.clone(),
+            options: options.into_iter().map(Rc::new).collect(),
             generation,
             shared,
         }

@@ -8,13 +8,13 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use thiserror::Error;
-use weir_config::{ListenerConfig, clash};
+use weir_config::{ListenerConfig, addresses_conflict};
 use weir_io::sockets;
 
 /// An address that clients connect to, with a socket for each worker.
-pub(crate) struct Listening {
+pub(crate) struct BoundListener {
     /// As it was configured: port 0 stays what it is.
-    asked: SocketAddr,
+    configured: SocketAddr,
     address: SocketAddr,
     /// That of each worker, until it takes it.
     sockets: Mutex<Vec<Option<TcpListener>>>,
@@ -23,23 +23,23 @@ pub(crate) struct Listening {
 /// An address that cannot be listened on.
 #[derive(Debug, Error)]
 #[error("cannot listen on {address}: {source}")]
-pub(crate) struct NotBound {
+pub(crate) struct BindError {
     pub(crate) address: SocketAddr,
     pub(crate) source: io::Error,
 }
 
 /// All listeners that may have an open socket.
 #[derive(Default)]
-pub(crate) struct Bound(Mutex<Vec<Weak<Listening>>>);
+pub(crate) struct ListenerSet(Mutex<Vec<Weak<BoundListener>>>);
 
-impl Listening {
+impl BoundListener {
     /// Where it is, with the port that the system chose.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// The socket of the worker number `worker`. `None` if that has it already, or the listener is closed.
-    pub(crate) fn take(&self, worker: usize) -> Option<TcpListener> {
+    pub(crate) fn take_socket(&self, worker: usize) -> Option<TcpListener> {
         let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
         sockets.get_mut(worker)?.take()
     }
@@ -51,22 +51,22 @@ impl Listening {
     }
 }
 
-impl Bound {
+impl ListenerSet {
     /// The listeners of a configuration, in its order: those of `former` whose address stays, and new ones, each with a
     /// socket for every one of `workers`.
     ///
     /// # Errors
     /// The first address that cannot be bound, or that another program listens on. `former` goes on as it was.
-    pub(crate) fn follow(
+    pub(crate) fn reconcile(
         &self,
-        former: &[Arc<Listening>],
+        previous: &[Arc<BoundListener>],
         listeners: &[ListenerConfig],
         workers: usize,
-    ) -> Result<Vec<Arc<Listening>>, NotBound> {
-        let mut former: Vec<_> = former.iter().collect();
+    ) -> Result<Vec<Arc<BoundListener>>, BindError> {
+        let mut previous: Vec<_> = previous.iter().collect();
         let keep = |listener: &ListenerConfig| {
-            let place = former.iter().position(|known| known.asked == listener.address)?;
-            Some(Arc::clone(former.remove(place)))
+            let index = previous.iter().position(|known| known.configured == listener.address)?;
+            Some(Arc::clone(previous.remove(index)))
         };
         let kept: Vec<_> = listeners.iter().map(keep).collect();
         let listeners = kept
@@ -79,21 +79,21 @@ impl Bound {
         listeners.collect()
     }
 
-    fn bind(&self, asked: SocketAddr, workers: usize) -> Result<Arc<Listening>, NotBound> {
-        let bound = sockets::bind(asked, workers).or_else(|error| {
+    fn bind(&self, configured: SocketAddr, workers: usize) -> Result<Arc<BoundListener>, BindError> {
+        let bound = sockets::bind(configured, workers).or_else(|error| {
             // This process may be in its own way: by a wider or narrower address, or one that it is about to close.
-            if error.kind() == io::ErrorKind::AddrInUse && self.has_part_of(asked) {
-                sockets::bind_shared(asked, workers)
+            if error.kind() == io::ErrorKind::AddrInUse && self.overlaps(configured) {
+                sockets::bind_shared(configured, workers)
             } else {
                 Err(error)
             }
         });
-        let (address, sockets) = bound.map_err(|source| NotBound {
-            address: asked,
+        let (address, sockets) = bound.map_err(|source| BindError {
+            address: configured,
             source,
         })?;
-        let listening = Arc::new(Listening {
-            asked,
+        let listening = Arc::new(BoundListener {
+            configured,
             address,
             sockets: Mutex::new(sockets.into_iter().map(Some).collect()),
         });
@@ -103,10 +103,10 @@ impl Bound {
         Ok(listening)
     }
 
-    fn has_part_of(&self, address: SocketAddr) -> bool {
+    fn overlaps(&self, address: SocketAddr) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut known = known.iter().filter_map(Weak::upgrade);
-        known.any(|one| clash(one.address, address))
+        known.any(|one| addresses_conflict(one.address, address))
     }
 }
 
@@ -119,7 +119,7 @@ mod tests {
     }
 
     /// A port that nobody listens on, at two addresses.
-    fn free() -> [SocketAddr; 2] {
+    fn free_addresses() -> [SocketAddr; 2] {
         let port = TcpListener::bind("0.0.0.0:0")
             .unwrap()
             .local_addr()
@@ -129,27 +129,27 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_whose_address_stays_is_the_same_wherever_it_stands() {
-        let bound = Bound::default();
+    fn a_listener_with_an_unchanged_address_is_reused_at_any_position() {
+        let bound = ListenerSet::default();
         let any = SocketAddr::from(([127, 0, 0, 1], 0));
-        let [one, _] = free();
-        let first = bound.follow(&[], &listeners(&[one, any, any]), 2).unwrap();
+        let [one, _] = free_addresses();
+        let first = bound.reconcile(&[], &listeners(&[one, any, any]), 2).unwrap();
         assert_eq!(first[0].address(), one);
         assert_ne!(first[1].address(), first[2].address());
-        let second = bound.follow(&first, &listeners(&[any, one]), 2).unwrap();
+        let second = bound.reconcile(&first, &listeners(&[any, one]), 2).unwrap();
         assert!(Arc::ptr_eq(&second[0], &first[1]) && Arc::ptr_eq(&second[1], &first[0]));
     }
 
     #[test]
     fn an_address_in_use_is_named_unless_this_process_itself_has_a_part_of_it() {
-        let bound = Bound::default();
-        let [narrow, wide] = free();
-        let first = bound.follow(&[], &listeners(&[narrow]), 2).unwrap();
-        let second = bound.follow(&first, &listeners(&[wide]), 2).unwrap();
+        let bound = ListenerSet::default();
+        let [narrow, wide] = free_addresses();
+        let first = bound.reconcile(&[], &listeners(&[narrow]), 2).unwrap();
+        let second = bound.reconcile(&first, &listeners(&[wide]), 2).unwrap();
         drop(first);
-        let third = bound.follow(&second, &listeners(&[narrow]), 2).unwrap();
-        let stranger = Bound::default();
-        let refused = stranger.follow(&[], &listeners(&[narrow]), 2).err().unwrap();
+        let third = bound.reconcile(&second, &listeners(&[narrow]), 2).unwrap();
+        let stranger = ListenerSet::default();
+        let refused = stranger.reconcile(&[], &listeners(&[narrow]), 2).err().unwrap();
         assert!(
             refused
                 .to_string()
@@ -157,17 +157,17 @@ mod tests {
             "{refused}"
         );
         drop((second, third));
-        stranger.follow(&[], &listeners(&[narrow]), 2).unwrap();
+        stranger.reconcile(&[], &listeners(&[narrow]), 2).unwrap();
     }
 
     #[test]
     fn each_worker_takes_its_socket_once_and_none_of_a_closed_listener() {
-        let bound = Bound::default();
+        let bound = ListenerSet::default();
         let any = listeners(&[([127, 0, 0, 1], 0).into()]);
-        let listening = bound.follow(&[], &any, 2).unwrap().remove(0);
-        assert!(listening.take(1).is_some() && listening.take(1).is_none() && listening.take(2).is_none());
+        let listening = bound.reconcile(&[], &any, 2).unwrap().remove(0);
+        assert!(listening.take_socket(1).is_some() && listening.take_socket(1).is_none() && listening.take_socket(2).is_none());
         listening.close();
-        assert!(listening.take(0).is_none());
+        assert!(listening.take_socket(0).is_none());
         std::net::TcpStream::connect(listening.address()).unwrap_err();
     }
 }

@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use http::HeaderValue;
 use tokio::sync::{Semaphore, watch};
-use weir_auth::{Directory, PublishedKeys, Source};
+use weir_auth::{ConsumerIndex, JwksCache, CredentialSource};
 use weir_config::{Config, RouteConfig};
 use weir_core::IdentityHasher;
 use weir_core::decide::{HeaderNames, Limiter, Rules};
-use weir_node::admission::OnDue;
+use weir_node::admission::GossipWaker;
 use weir_node::{Decider, RuleCounters};
 
 use super::connection_limit::ClientSlots;
 use super::jwks::KeySignals;
-use crate::rate_limit::charge::{ChargePlan, RuleBook};
+use crate::rate_limit::charge::{ChargePlan, RuleIndex};
 use crate::rate_limit::metering::Metering;
-use crate::route::policy::authentication::{Authentication, sources_in_queries};
-use crate::route::{Destination, Hit, LlmRoute, RouteState, Router, Wanted, by_name};
+use crate::route::policy::authentication::{RouteAuth, sources_in_queries};
+use crate::route::{Destination, MatchedRoute, LlmRoute, RouteState, Router, MatchInput, index_upstreams};
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::metrics::ProxyMetrics;
 use crate::telemetry::trace::RequestTracer;
@@ -26,54 +26,54 @@ use crate::upstream::{ServiceAddresses, Upstreams};
 /// What all workers of a proxy share, for one configuration.
 pub struct ProxyShared {
     pub(crate) config: Arc<Config>,
-    pub(crate) lasting: Lasting,
+    pub(crate) process: ProcessState,
     pub(crate) rules: Rules,
     /// The places of the rules with `hits.hold: false`.
-    pub(crate) unheld: Vec<usize>,
+    pub(crate) deferred_rules: Vec<usize>,
     pub(crate) counters: RuleCounters,
     pub(crate) metering: Arc<Metering>,
     pub(crate) router: Router,
     pub(crate) routes: Vec<RouteState>,
-    pub(crate) consumers: Directory,
+    pub(crate) consumers: ConsumerIndex,
     /// Some route asks requests whom they are from, and no client may say it for them.
-    pub(crate) authenticates: bool,
+    pub(crate) has_auth: bool,
     /// Whether a limit or an access rule depends on the client's address.
     pub(crate) uses_client_address: bool,
     pub(crate) upstreams: Arc<Upstreams>,
     pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) access_log: Option<Arc<AccessLog>>,
     /// Where credentials stand in queries.
-    pub(crate) credentials: Box<[Source]>,
+    pub(crate) query_credentials: Box<[CredentialSource]>,
 }
 
 /// What takes longest to make of a configuration, and needs nothing but that.
-pub(crate) struct Tables {
-    consumers: Directory,
+pub(crate) struct LookupTables {
+    consumers: ConsumerIndex,
     router: Router,
 }
 
-impl Tables {
+impl LookupTables {
     pub(crate) fn new(config: &Config) -> Self {
         Self {
-            consumers: Directory::with_expiries(&config.consumers, &config.extensions.key_expiries),
+            consumers: ConsumerIndex::with_expiries(&config.consumers, &config.extensions.key_expiries),
             router: Router::by_listener(&config.routes, &config.listen),
         }
     }
 
     /// The keys that issuers of tokens publish, as far as they are known in those of `former`.
-    pub(crate) fn published_after(&mut self, former: &ProxyShared) -> Vec<Arc<PublishedKeys>> {
-        self.consumers.take_over(&former.consumers);
+    pub(crate) fn inherit_keys(&mut self, previous: &ProxyShared) -> Vec<Arc<JwksCache>> {
+        self.consumers.take_over(&previous.consumers);
         self.consumers.published()
     }
 }
 
 /// What outlasts a configuration.
 #[derive(Clone)]
-pub(crate) struct Lasting {
+pub(crate) struct ProcessState {
     decider: Decider,
     hasher: IdentityHasher,
     metrics: Arc<ProxyMetrics>,
-    node: HeaderValue,
+    node_id: HeaderValue,
     connection_slots: Arc<Semaphore>,
     client_slots: Option<Arc<ClientSlots>>,
     tracer: Option<Arc<RequestTracer>>,
@@ -86,75 +86,75 @@ impl ProxyShared {
     /// # Panics
     /// If a route names an upstream that `config` does not have; a checked configuration has it.
     #[must_use]
-    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: OnDue) -> Self {
+    pub fn new(config: Arc<Config>, limiter: Arc<Limiter>, hasher: IdentityHasher, on_due: GossipWaker) -> Self {
         let upstreams = Upstreams::new(&config.upstreams, &config.dns, config.proxy.workers);
         let connections_max = config.proxy.connections_max;
         let metrics = Arc::new(ProxyMetrics::new(config.proxy.workers));
-        let lasting = Lasting {
+        let process = ProcessState {
             decider: Decider::new(&config, limiter, on_due, Arc::clone(metrics.decisions())),
             metrics,
-            node: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
+            node_id: HeaderValue::from_str(config.node_id.as_str()).expect("a node id is visible ASCII"),
             client_slots: ClientSlots::new(config.proxy.connections_per_client_max),
             connection_slots: Arc::new(Semaphore::new(connections_max.clamp(1, Semaphore::MAX_PERMITS))),
             hasher,
             tracer: None,
             key_signals: Arc::default(),
         };
-        let tables = Tables::new(&config);
-        let shared = Self::build(config, tables, lasting, Arc::new(upstreams), None);
+        let tables = LookupTables::new(&config);
+        let shared = Self::build(config, tables, process, Arc::new(upstreams), None);
         shared
             .metrics()
-            .watch(&shared.upstreams, shared.consumers.published());
+            .track_upstreams(&shared.upstreams, shared.consumers.published());
         shared
     }
 
     /// For the rules that the limiter has in force.
     pub(crate) fn build(
         config: Arc<Config>,
-        Tables { consumers, router }: Tables,
-        lasting: Lasting,
+        LookupTables { consumers, router }: LookupTables,
+        process: ProcessState,
         upstreams: Arc<Upstreams>,
         access_log: Option<Arc<AccessLog>>,
     ) -> Self {
-        let limiter = lasting.decider.limiter();
+        let limiter = process.decider.limiter();
         let rules = limiter.rules();
         limiter.names().set_bytes_max(config.limits.name_bytes);
-        let book = RuleBook::new(&config, &rules, &consumers);
-        let named = by_name(&config.upstreams);
+        let book = RuleIndex::new(&config, &rules, &consumers);
+        let named = index_upstreams(&config.upstreams);
         let state = |route: &RouteConfig| {
             let auth = route.auth.as_ref();
-            let authentication = auth.map(|auth| Authentication::new(auth, &consumers));
+            let authentication = auth.map(|auth| RouteAuth::new(auth, &consumers));
             let counted = |upstream: Option<&str>| {
-                let plan = ChargePlan::new(&book, (route, upstream), &lasting.hasher);
+                let plan = ChargePlan::new(&book, (route, upstream), &process.hasher);
                 let name = (route.name.clone(), upstream.unwrap_or_default().to_owned());
-                (plan, lasting.metrics.route(&name))
+                (plan, process.metrics.route(&name))
             };
             let mut state = RouteState::new(route, &named, authentication, counted);
             state.llm = (config.extensions.llm(route)).map(|llm| Box::new(LlmRoute::new(llm, &named)));
             state.with_idle_timeout(config.extensions.idle_timeout(route))
         };
-        let unheld = config.limits.rules.iter().filter(|rule| !rule.holds);
+        let unheld = config.limits.rules.iter().filter(|rule| !rule.holds_hits);
         let unheld: HashSet<_> = unheld.map(|rule| &rule.name).collect();
         let unheld = rules.iter().filter(|(_, rule)| unheld.contains(&rule.name));
         Self {
-            unheld: unheld.map(|(place, _)| place).collect(),
-            counters: lasting.decider.rule_counters(),
+            deferred_rules: unheld.map(|(place, _)| place).collect(),
+            counters: process.decider.rule_counters(),
             metering: Arc::new(Metering::new(
                 &rules,
                 &config.limits.rules,
-                lasting.decider.clone(),
-                &lasting.metrics.costs,
+                process.decider.clone(),
+                &process.metrics.costs,
             )),
             routes: config.routes.iter().map(state).collect(),
             router,
-            credentials: sources_in_queries(&config.routes),
+            query_credentials: sources_in_queries(&config.routes),
             uses_client_address: crate::telemetry::untrusted_proxies::uses_client_address(&config),
-            authenticates: config.routes.iter().any(|route| route.auth.is_some()),
+            has_auth: config.routes.iter().any(|route| route.auth.is_some()),
             consumers,
             header_names: limiter.header_names(),
             rules,
             config,
-            lasting,
+            process,
             upstreams,
             access_log,
         }
@@ -163,7 +163,7 @@ impl ProxyShared {
     /// Has requests for `service:` targets go to these addresses, as they change. Without it such targets have none.
     #[must_use]
     pub fn with_services(self, addresses: watch::Receiver<ServiceAddresses>) -> Self {
-        self.upstreams.take_services(addresses);
+        self.upstreams.set_services(addresses);
         self
     }
 
@@ -172,7 +172,7 @@ impl ProxyShared {
     pub fn with_access_log(mut self, log: Option<AccessLog>) -> Self {
         self.access_log = log.map(Arc::new);
         if let Some(log) = &self.access_log {
-            self.metrics().watch_log(log);
+            self.metrics().track_log(log);
         }
         self
     }
@@ -180,12 +180,12 @@ impl ProxyShared {
     /// Hands spans of requests to `tracer`.
     #[must_use]
     pub fn with_tracer(mut self, tracer: Option<RequestTracer>) -> Self {
-        self.lasting.tracer = tracer.map(Arc::new);
+        self.process.tracer = tracer.map(Arc::new);
         self
     }
 
     pub(crate) fn tracer(&self) -> Option<&RequestTracer> {
-        self.lasting.tracer.as_deref()
+        self.process.tracer.as_deref()
     }
 
     /// The access log, if one is written.
@@ -197,7 +197,7 @@ impl ProxyShared {
     /// What the request path counts about itself.
     #[must_use]
     pub fn metrics(&self) -> &Arc<ProxyMetrics> {
-        &self.lasting.metrics
+        &self.process.metrics
     }
 
     /// Makes this configuration's memory budget the node's.
@@ -212,45 +212,45 @@ impl ProxyShared {
     }
 
     pub(crate) fn limiter(&self) -> &Limiter {
-        self.lasting.decider.limiter()
+        self.process.decider.limiter()
     }
 
     pub(crate) fn decider(&self) -> &Decider {
-        &self.lasting.decider
+        &self.process.decider
     }
 
     pub(crate) fn hasher(&self) -> &IdentityHasher {
-        &self.lasting.hasher
+        &self.process.hasher
     }
 
-    pub(crate) fn node(&self) -> &HeaderValue {
-        &self.lasting.node
+    pub(crate) fn node_id(&self) -> &HeaderValue {
+        &self.process.node_id
     }
 
     pub(crate) fn connection_slots(&self) -> &Arc<Semaphore> {
-        &self.lasting.connection_slots
+        &self.process.connection_slots
     }
 
     pub(crate) fn client_slots(&self) -> Option<&Arc<ClientSlots>> {
-        self.lasting.client_slots.as_ref()
+        self.process.client_slots.as_ref()
     }
 
     pub(crate) fn key_signals(&self) -> &Arc<KeySignals> {
-        &self.lasting.key_signals
+        &self.process.key_signals
     }
 
-    pub(crate) fn on_due(&self) -> &OnDue {
-        self.lasting.decider.on_due()
+    pub(crate) fn on_due(&self) -> &GossipWaker {
+        self.process.decider.gossip_waker()
     }
 
     /// The name of the upstream that `destination` is, if it is one.
-    pub(crate) fn name_of(&self, destination: &Destination) -> Option<&str> {
+    pub(crate) fn upstream_name(&self, destination: &Destination) -> Option<&str> {
         let config = self.config.upstreams.get(destination.upstream()?)?;
         Some(&config.name)
     }
 
-    pub(crate) fn route(&self, wanted: &Wanted<'_>) -> Option<(&RouteState, Hit<'_>)> {
-        let hit = self.router.find(wanted)?;
+    pub(crate) fn route(&self, request: &MatchInput<'_>) -> Option<(&RouteState, MatchedRoute<'_>)> {
+        let hit = self.router.find(request)?;
         Some((self.routes.get(hit.route)?, hit))
     }
 }

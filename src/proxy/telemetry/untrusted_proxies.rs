@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use weir_config::Config;
-use weir_core::{CountBy, UnixMillis, Who};
+use weir_core::{CountBy, UnixMillis, Selector};
 
 /// The evidence is collected anew after this time, so that old traffic does not dilute it.
 const WINDOW_MILLIS: u64 = 60_000;
@@ -23,14 +23,14 @@ pub(crate) struct Traffic {
 }
 
 #[derive(Default)]
-pub(crate) struct UntrustedProxies(Mutex<State>);
+pub(crate) struct UntrustedProxies(Mutex<Evidence>);
 
 #[derive(Default)]
-struct State {
+struct Evidence {
     /// The most recent sender, and whether it is certainly a proxy.
     suspect: Option<(IpAddr, bool)>,
     /// The first window starts at the first check, and includes the traffic before it.
-    start: Option<UnixMillis>,
+    window_start: Option<UnixMillis>,
     at_start: Traffic,
 }
 
@@ -40,7 +40,7 @@ impl UntrustedProxies {
     pub(crate) fn record(&self, address: Option<IpAddr>, config: &Config) {
         if let Ok(mut state) = self.0.try_lock() {
             let is_private =
-                |address: IpAddr| Who::Private.networks().any(|network| network.contains(&address));
+                |address: IpAddr| Selector::Private.networks().any(|network| network.contains(&address));
             let trusts_none = config.proxy.trusted_proxies.is_empty();
             state.suspect = address.map(|address| (address, trusts_none && is_private(address)));
         }
@@ -54,9 +54,9 @@ impl UntrustedProxies {
         let found = state
             .suspect
             .filter(|(_, is_certain)| forwarded >= FORWARDED_MIN && (*is_certain || forwarded >= direct));
-        let start = *state.start.get_or_insert(now);
+        let start = *state.window_start.get_or_insert(now);
         if found.is_some() || now.0.abs_diff(start.0) >= WINDOW_MILLIS {
-            (state.start, state.at_start) = (Some(now), totals);
+            (state.window_start, state.at_start) = (Some(now), totals);
         }
         found.map(|(address, _)| address)
     }
@@ -64,10 +64,10 @@ impl UntrustedProxies {
 
 /// Whether a limit or an access rule depends on the client's address.
 pub(crate) fn uses_client_address(config: &Config) -> bool {
-    let has_address = |clients: &[Who]| {
+    let has_address = |clients: &[Selector]| {
         clients
             .iter()
-            .any(|who| matches!(who, Who::Network(_) | Who::Private))
+            .any(|who| matches!(who, Selector::Network(_) | Selector::Private))
     };
     let limits = &config.limits;
     !config.downstream.forward_auth.is_empty()

@@ -6,12 +6,12 @@ use weir_config::AccessLogFormat;
 use weir_telemetry::output::{Options, Output};
 
 use super::*;
-use crate::telemetry::access_log::{AccessLog, OUTPUT};
+use crate::telemetry::access_log::{AccessLog, OUTPUT_OPTIONS};
 
 /// Hands every line to the test.
-struct Lines(std::sync::mpsc::Sender<Vec<u8>>);
+struct LineSink(std::sync::mpsc::Sender<Vec<u8>>);
 
-impl std::io::Write for Lines {
+impl std::io::Write for LineSink {
     fn write(&mut self, batch: &[u8]) -> std::io::Result<usize> {
         for line in batch.split_inclusive(|byte| *byte == b'\n') {
             let _ = self.0.send(line.to_vec());
@@ -24,34 +24,34 @@ impl std::io::Write for Lines {
     }
 }
 
-pub(super) fn logged(upstream: SocketAddr, more: &str) -> (Gateway, Receiver<Vec<u8>>) {
+pub(super) fn with_access_log(upstream: SocketAddr, more: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let upstream = format!("upstreams:\n  - name: up\n    targets: [http://{upstream}]\n");
-    run_logged(&with_head(&format!("{upstream}{more}")))
+    run_logged(&with_defaults(&format!("{upstream}{more}")))
 }
 
 /// Runs what a whole configuration says, and hands over the lines that are logged.
 pub(super) fn run_logged(yaml: &str) -> (Gateway, Receiver<Vec<u8>>) {
     let (lines, written) = channel();
-    let shared = wired(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_shared(yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let config = &shared.config().access_log;
-    let output = Arc::new(Output::start(OUTPUT, Lines(lines)).unwrap());
+    let output = Arc::new(Output::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
     let log = AccessLog::new(output, AccessLogFormat::Json, config);
     (Gateway::serve(shared.with_access_log(Some(log))), written)
 }
 
 pub(super) fn next(lines: &Receiver<Vec<u8>>) -> serde_json::Value {
-    let line = lines.recv_timeout(PATIENCE).expect("a line is written");
+    let line = lines.recv_timeout(TEST_TIMEOUT).expect("a line is written");
     serde_json::from_slice(&line).unwrap()
 }
 
 #[tokio::test]
 async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let more = "routes: [{name: api, path_prefix: /a, upstream: up, auth: {from: 'query:apikey'}}]\n";
-    let (gateway, lines) = logged(upstream.address, more);
+    let (gateway, lines) = with_access_log(upstream.address, more);
     for (path, status) in [("/a", 401), ("/b", 404), ("/a%2Fb", 400)] {
         let request = format!("GET {path}?x=1&apikey=secret HTTP/1.1\r\nHost: a\r\n\r\n");
-        assert_eq!(within(gateway.ask(&request)).await.status(), status);
+        assert_eq!(within(gateway.send(&request)).await.status(), status);
         assert_eq!(next(&lines)["path"], format!("{path}?x=1"));
     }
     within(async {
@@ -72,7 +72,7 @@ async fn no_key_is_logged_and_a_refused_head_is_named_as_far_as_it_can_be_read()
 
 #[tokio::test]
 async fn every_request_has_one_line_that_says_what_became_of_it() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let answer = match request.head.contains("/broken") {
                 true => "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf",
@@ -87,7 +87,7 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
     .await;
     let rules =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [2/year]}]\n";
-    let (gateway, lines) = logged(upstream.address, rules);
+    let (gateway, lines) = with_access_log(upstream.address, rules);
     within(async {
         let mut client = gateway.connect().await;
         client
@@ -148,12 +148,12 @@ async fn every_request_has_one_line_that_says_what_became_of_it() {
     }
     gateway.proxy.stop(Duration::ZERO).await;
     drop(gateway.shared);
-    assert!(lines.recv_timeout(PATIENCE).is_err(), "one line for each request");
+    assert!(lines.recv_timeout(TEST_TIMEOUT).is_err(), "one line for each request");
 }
 
 #[tokio::test]
 async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let request =
         "GET /0123456789 HTTP/1.1\r\nHost: a.test\r\nUser-Agent: 0123456\r\nReferer: 01234567\r\n\r\n";
     for (text_bytes, expected) in [
@@ -168,11 +168,11 @@ async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
         ),
         ("0", [None; 4]),
     ] {
-        let (gateway, lines) = logged(
+        let (gateway, lines) = with_access_log(
             upstream.address,
             &format!("access_log: {{text_bytes: {text_bytes}}}\n"),
         );
-        assert_eq!(within(gateway.ask(request)).await.status(), 200);
+        assert_eq!(within(gateway.send(request)).await.status(), 200);
         let line = next(&lines);
         let texts = ["host", "path", "user_agent", "referer"].map(|field| line[field].as_str());
         assert_eq!(texts, expected, "{line}");
@@ -182,9 +182,9 @@ async fn what_clients_choose_is_written_as_far_as_the_configuration_says() {
 }
 
 /// Writes nothing until it is let go.
-struct Stuck(Receiver<()>);
+struct BlockedWriter(Receiver<()>);
 
-impl std::io::Write for Stuck {
+impl std::io::Write for BlockedWriter {
     fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
         let _ = self.0.recv();
         Ok(line.len())
@@ -197,27 +197,27 @@ impl std::io::Write for Stuck {
 
 #[tokio::test]
 async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let (go, waits) = channel();
     let upstreams = format!(
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    let shared = wired(
-        &with_head(&upstreams),
+    let shared = build_shared(
+        &with_defaults(&upstreams),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     let config = &shared.config().access_log;
     let options = Options {
         lines_max: 10,
-        ..OUTPUT
+        ..OUTPUT_OPTIONS
     };
-    let output = Arc::new(Output::start(options, Stuck(waits)).unwrap());
+    let output = Arc::new(Output::start(options, BlockedWriter(waits)).unwrap());
     let log = AccessLog::new(output, AccessLogFormat::Text, config);
     let gateway = Gateway::serve(shared.with_access_log(Some(log)));
     within(async {
         for _ in 0..100 {
-            let response = gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+            let response = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
             assert_eq!(response.status(), 200);
         }
     })
@@ -231,14 +231,14 @@ async fn requests_do_not_wait_for_a_log_that_cannot_be_written() {
 #[tokio::test]
 async fn the_example_writes_every_second_request_to_its_file() {
     const EXAMPLE: &str = include_str!("../../../docs/examples/access-log.yaml");
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("access.json");
     let yaml = EXAMPLE
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
         .replace("/var/log/weir/access.json", path.to_str().unwrap());
-    let shared = wired(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_shared(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let log = AccessLog::open(&shared.config().access_log).unwrap();
     let gateway = Gateway::serve(shared.with_access_log(log));
     within(async {

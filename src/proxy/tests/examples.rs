@@ -1,6 +1,6 @@
 //! The example configurations of `docs/examples` that concern connections, each run as it stands but for ports and files.
 
-use super::downstream::tls::{Authority, secure_at};
+use super::downstream::tls::{TestCa, connect_tls_at};
 use super::*;
 
 const TLS: &str = include_str!("../../../docs/examples/tls.yaml");
@@ -11,7 +11,7 @@ const CLIENTS: &str = include_str!("../../../docs/examples/clients.yaml");
 const LOAD_BALANCER: &str = include_str!("../../../docs/examples/load-balancer.yaml");
 
 /// Runs `example` on free ports, with the certificates of `authority`, before `upstream`.
-fn run(example: &str, authority: &Authority, upstream: &Upstream) -> Gateway {
+fn run(example: &str, authority: &TestCa, upstream: &Upstream) -> Gateway {
     let mut yaml = example
         .replace("/etc/weir/tls", &authority.folder.path().display().to_string())
         .replace("127.0.0.1:9000", &upstream.address.to_string());
@@ -23,7 +23,7 @@ fn run(example: &str, authority: &Authority, upstream: &Upstream) -> Gateway {
 
 #[tokio::test]
 async fn the_first_examples_limit_and_route_as_they_say() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let address = upstream.address.to_string();
     let run = |example: &str| {
         let mut yaml = example.replace("[::1]:8000", "127.0.0.1:0");
@@ -44,7 +44,7 @@ async fn the_first_examples_limit_and_route_as_they_say() {
         for (example, passing) in [(MINIMAL, 5), (QUOTAS, 50)] {
             let gateway = run(&example.replace("/day", "/year").replace("/minute", "/month"));
             for number in 1..=passing + 1 {
-                let status = gateway.ask(&get("a", "/")).await.status();
+                let status = gateway.send(&get("a", "/")).await.status();
                 assert_eq!(
                     status,
                     if number <= passing { 200 } else { 429 },
@@ -53,32 +53,32 @@ async fn the_first_examples_limit_and_route_as_they_say() {
             }
         }
         let gateway = run(ROUTES);
-        let searched = gateway.ask(&get("api.example.com", "/search?q=1")).await;
+        let searched = gateway.send(&get("api.example.com", "/search?q=1")).await;
         assert_eq!(
             searched.field("x-ratelimit-remaining-hour").as_deref(),
             Some("495")
         );
-        let other = gateway.ask(&get("api.example.com", "/orders")).await;
+        let other = gateway.send(&get("api.example.com", "/orders")).await;
         assert_eq!(
             (other.status(), other.field("x-ratelimit-limit-hour")),
             (200, None)
         );
-        let legacy = gateway.ask(&get("b", "/legacy/x")).await;
+        let legacy = gateway.send(&get("b", "/legacy/x")).await;
         assert!(legacy.text().starts_with("GET /old/x "), "{}", legacy.text());
         assert_eq!(legacy.field("x-ratelimit-remaining-10").as_deref(), Some("199"));
-        assert_eq!(gateway.ask(&get("b", "/x")).await.status(), 404);
+        assert_eq!(gateway.send(&get("b", "/x")).await.status(), 404);
     })
     .await;
 }
 
 #[tokio::test]
 async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_theirs() {
-    let authority = Authority::new();
-    authority.place("example.com", &["example.com", "www.example.com"]);
-    authority.place("wildcard", &["*.shops.example.com"]);
-    authority.place("internal", &["internal.example.com"]);
+    let authority = TestCa::new();
+    authority.install("example.com", &["example.com", "www.example.com"]);
+    authority.install("wildcard", &["*.shops.example.com"]);
+    authority.install("internal", &["internal.example.com"]);
     std::fs::copy(authority.path("ca.pem"), authority.path("client-ca.pem")).unwrap();
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(TLS, &authority, &upstream);
     let [plain, sites, internal] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
@@ -97,7 +97,7 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
         // The names are checked by the client.
         for host in ["example.com", "www.example.com", "one.shops.example.com"] {
             let connector = authority.client().connector();
-            let mut client = secure_at(&connector, sites, host).await.unwrap();
+            let mut client = connect_tls_at(&connector, sites, host).await.unwrap();
             client.send(&get(host)).await;
             assert!(
                 client
@@ -111,7 +111,7 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
             .client()
             .with_identity(authority.issue(&["worker"]))
             .connector();
-        let mut client = secure_at(&connector, internal, "internal.example.com")
+        let mut client = connect_tls_at(&connector, internal, "internal.example.com")
             .await
             .unwrap();
         client.send(&get("internal.example.com")).await;
@@ -122,8 +122,8 @@ async fn the_tls_example_serves_each_site_its_certificate_and_clients_with_their
 
 #[tokio::test]
 async fn the_example_of_clients_limits_them_by_what_proxies_say() {
-    let authority = Authority::new();
-    let upstream = Upstream::mirror().await;
+    let authority = TestCa::new();
+    let upstream = Upstream::echo().await;
     let gateway = run(&CLIENTS.replace("/minute", "/year"), &authority, &upstream);
     let [cdn, balancer] = *gateway.proxy.addresses() else {
         panic!("{:?}", gateway.proxy.addresses())
@@ -166,9 +166,9 @@ async fn the_example_of_clients_limits_them_by_what_proxies_say() {
 
 #[tokio::test]
 async fn behind_a_load_balancer_with_tls_each_client_that_it_names_has_a_limit() {
-    let authority = Authority::new();
-    authority.place("app", &["app.internal"]);
-    let upstream = Upstream::mirror().await;
+    let authority = TestCa::new();
+    authority.install("app", &["app.internal"]);
+    let upstream = Upstream::echo().await;
     // Loopback stands for the balancer's network.
     let example = LOAD_BALANCER
         .replace("10.0.0.0/16", "127.0.0.1")
@@ -177,7 +177,7 @@ async fn behind_a_load_balancer_with_tls_each_client_that_it_names_has_a_limit()
     within(async {
         let connector = authority.client().connector();
         for (client, remaining) in [("192.0.2.1", "99"), ("192.0.2.1", "98"), ("192.0.2.2", "99")] {
-            let mut balancer = secure_at(&connector, gateway.proxy.addresses()[0], "app.internal")
+            let mut balancer = connect_tls_at(&connector, gateway.proxy.addresses()[0], "app.internal")
                 .await
                 .unwrap();
             balancer

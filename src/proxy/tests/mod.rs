@@ -29,29 +29,29 @@ use weir_config::Config;
 use weir_core::IdentityHasher;
 use weir_core::decide::Limiter;
 
-use super::{OnDue, Proxy};
+use super::{GossipWaker, Proxy};
 use crate::state::shared::ProxyShared;
 use crate::telemetry::metrics::registry::ProxySnapshot;
 
 /// A test that hangs fails instead; far above what any of them needs.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn within<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, future)
+    tokio::time::timeout(TEST_TIMEOUT, future)
         .await
         .expect("the test hangs")
 }
 
-/// Waits until `holds`, and fails with `what` after [`PATIENCE`].
-async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+/// Waits until `holds`, and fails with `what` after [`TEST_TIMEOUT`].
+async fn eventually(description: &str, mut condition: impl AsyncFnMut() -> bool) {
     let polling = async {
-        while !holds().await {
+        while !condition().await {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
     assert!(
-        tokio::time::timeout(PATIENCE, polling).await.is_ok(),
-        "never: {what}"
+        tokio::time::timeout(TEST_TIMEOUT, polling).await.is_ok(),
+        "never: {description}"
     );
 }
 
@@ -71,18 +71,18 @@ impl Gateway {
         )
     }
 
-    fn start_with(yaml: &str, on_due: OnDue) -> Self {
-        Self::run(&with_head(yaml), on_due)
+    fn start_with(yaml: &str, on_due: GossipWaker) -> Self {
+        Self::run(&with_defaults(yaml), on_due)
     }
 
     /// Runs what a whole configuration says.
-    fn run(yaml: &str, on_due: OnDue) -> Self {
-        Self::serve(wired(yaml, on_due))
+    fn run(yaml: &str, on_due: GossipWaker) -> Self {
+        Self::serve(build_shared(yaml, on_due))
     }
 
     fn serve(shared: ProxyShared) -> Self {
         let shared = Arc::new(shared);
-        let proxy = Proxy::start(&shared, &opened()).unwrap();
+        let proxy = Proxy::start(&shared, &open_gate()).unwrap();
         Self { proxy, shared }
     }
 
@@ -113,7 +113,7 @@ impl Gateway {
     }
 
     /// Sends `request` on a new connection and reads one response.
-    async fn ask(&self, request: &str) -> Message {
+    async fn send(&self, request: &str) -> Message {
         let mut client = self.connect().await;
         client.send(request).await;
         client.receive().await
@@ -121,12 +121,12 @@ impl Gateway {
 }
 
 /// Clients are served at once.
-fn opened() -> watch::Receiver<bool> {
+fn open_gate() -> watch::Receiver<bool> {
     watch::channel(true).1
 }
 
 /// `yaml` with what every configuration of these tests has.
-fn with_head(yaml: &str) -> String {
+fn with_defaults(yaml: &str) -> String {
     let head = "node_id: n1\nlisten: [127.0.0.1:0]\nproxy:\n  workers: 1\n";
     match yaml.strip_prefix("proxy:\n") {
         Some(rest) => format!("{head}{rest}"),
@@ -135,12 +135,12 @@ fn with_head(yaml: &str) -> String {
 }
 
 /// What a whole configuration says, not started yet.
-fn wired(yaml: &str, on_due: OnDue) -> ProxyShared {
+fn build_shared(yaml: &str, on_due: GossipWaker) -> ProxyShared {
     let config = Config::from_yaml("test", yaml).unwrap_or_else(|errors| panic!("{errors}"));
-    wired_by(config, on_due)
+    build_shared_from(config, on_due)
 }
 
-fn wired_by(config: Config, on_due: OnDue) -> ProxyShared {
+fn build_shared_from(config: Config, on_due: GossipWaker) -> ProxyShared {
     let limiter = Limiter::new(
         config.limiter_rules(),
         config.sync.mode,
@@ -152,7 +152,7 @@ fn wired_by(config: Config, on_due: OnDue) -> ProxyShared {
 }
 
 /// An address that refuses connections: its port was free a moment ago.
-async fn refusing() -> SocketAddr {
+async fn closed_address() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap()
 }
@@ -219,7 +219,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     }
 
     /// Reads until `end` and answers all up to and with it; `None` when the stream ends before.
-    async fn until(&mut self, end: &str) -> Option<String> {
+    async fn read_until(&mut self, end: &str) -> Option<String> {
         loop {
             let found = self
                 .unread
@@ -235,7 +235,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
         }
     }
 
-    async fn exactly(&mut self, length: usize) -> Vec<u8> {
+    async fn read_exact(&mut self, length: usize) -> Vec<u8> {
         while self.unread.len() < length {
             assert!(
                 self.fill().await,
@@ -247,7 +247,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
     }
 
     async fn head(&mut self) -> Option<Message> {
-        let head = self.until("\r\n\r\n").await?;
+        let head = self.read_until("\r\n\r\n").await?;
         Some(Message {
             head,
             body: Vec::new(),
@@ -262,20 +262,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Peer<S> {
                 message.body.extend(chunk);
             }
         } else if let Some(length) = message.field("content-length") {
-            message.body = self.exactly(length.parse().unwrap()).await;
+            message.body = self.read_exact(length.parse().unwrap()).await;
         }
         message
     }
 
     /// Reads one chunk; `None` after the last, with its trailers left unread.
     async fn chunk(&mut self) -> Option<Vec<u8>> {
-        let size = self.until("\r\n").await.expect("a chunk size");
+        let size = self.read_until("\r\n").await.expect("a chunk size");
         let size = usize::from_str_radix(size.trim(), 16).unwrap();
         if size == 0 {
             return None;
         }
-        let data = self.exactly(size).await;
-        assert_eq!(self.exactly(2).await, b"\r\n");
+        let data = self.read_exact(size).await;
+        assert_eq!(self.read_exact(2).await, b"\r\n");
         Some(data)
     }
 
@@ -293,16 +293,16 @@ struct Upstream {
 
 impl Upstream {
     /// `script` gets each connection and its number, from 0.
-    async fn play<S, F>(script: S) -> Self
+    async fn spawn<S, F>(script: S) -> Self
     where
         S: Fn(Peer, usize) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
-        Self::play_at("127.0.0.1:0", script).await
+        Self::spawn_at("127.0.0.1:0", script).await
     }
 
     /// The same, at `address`.
-    async fn play_at<S, F>(address: &str, script: S) -> Self
+    async fn spawn_at<S, F>(address: &str, script: S) -> Self
     where
         S: Fn(Peer, usize) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
@@ -320,13 +320,13 @@ impl Upstream {
     }
 
     /// Answers every request with the head and the body that it got, as text.
-    async fn mirror() -> Self {
-        Self::play(|mut peer, _| async move {
+    async fn echo() -> Self {
+        Self::spawn(|mut peer, _| async move {
             while let Some(mut request) = peer.head().await {
                 let body = request
                     .field("content-length")
                     .map_or(0, |length| length.parse().unwrap());
-                request.body = peer.exactly(body).await;
+                request.body = peer.read_exact(body).await;
                 let text = format!("{}{}", request.head, String::from_utf8_lossy(&request.body));
                 let head = "HTTP/1.1 200 OK\r\nConnection: X-Hop\r\nX-Hop: 1\r\nKeep-Alive: timeout=9\r\n";
                 peer.send(&format!(

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 /// Messages of up to so many bytes are written as one part: copying costs less than what the kernel spends on a list of
 /// parts (`send(2)` against `writev(2)`: 0.3 µs a message).
-const GATHERED_BYTES_MAX: usize = 2048;
+const COALESCE_BYTES_MAX: usize = 2048;
 
 /// A connection below HTTP and TLS.
 pub(crate) struct Socket(pub(crate) TcpStream);
@@ -25,7 +25,7 @@ impl Socket {
     /// Bytes that the kernel has been given and that of the other end has not acknowledged (TIOCOUTQ, tcp(7)), also once the
     /// connection has ended; `None` when it does not say.
     #[expect(unsafe_code, reason = "std and socket2 ask the kernel for no queue")]
-    pub(crate) fn untaken(&self) -> Option<u64> {
+    pub(crate) fn unacked_bytes(&self) -> Option<u64> {
         let mut bytes: libc::c_int = 0;
         // SAFETY: the descriptor is open as long as `self` is borrowed, and the request writes one int to where it is
         // told.
@@ -70,10 +70,10 @@ impl AsyncWrite for Socket {
         if let [only] = parts {
             return stream.poll_write(cx, only);
         }
-        if parts.iter().map(|part| part.len()).sum::<usize>() > GATHERED_BYTES_MAX {
+        if parts.iter().map(|part| part.len()).sum::<usize>() > COALESCE_BYTES_MAX {
             return stream.poll_write_vectored(cx, parts);
         }
-        let mut message = SmallVec::<[u8; GATHERED_BYTES_MAX]>::new();
+        let mut message = SmallVec::<[u8; COALESCE_BYTES_MAX]>::new();
         parts.iter().for_each(|part| message.extend_from_slice(part));
         stream.poll_write(cx, &message)
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use thiserror::Error;
-use weir_io::sockets::{is_of_this_machine, is_routable};
+use weir_io::sockets::{is_local_exhaustion, is_routable};
 
 use crate::protocol::body::BodyError;
 use crate::protocol::http1::Violation;
@@ -20,7 +20,7 @@ pub(crate) enum UpstreamError {
     #[error("TLS handshake failed: {0}")]
     TlsHandshake(#[source] io::Error),
     #[error("insufficient local resources to open a connection: {0}")]
-    Exhausted(#[source] io::Error),
+    ResourcesExhausted(#[source] io::Error),
     #[error("connect timeout")]
     ConnectTimeout,
     #[error("no connection available: the pending request queue is full or the wait timed out")]
@@ -30,9 +30,9 @@ pub(crate) enum UpstreamError {
     #[error("total request timeout exceeded")]
     TotalTimeout,
     #[error("connection error or invalid HTTP: {0}")]
-    Broken(#[source] Fault),
+    Broken(#[source] TransportError),
     #[error("invalid response")]
-    Unusable,
+    InvalidResponse,
     #[error("timed out waiting for the request body")]
     ClientStalled,
     #[error("client aborted the request")]
@@ -43,25 +43,25 @@ pub(crate) enum UpstreamError {
 
 /// How a connection failed that carried a request.
 #[derive(Debug, Error)]
-pub(crate) enum Fault {
+pub(crate) enum TransportError {
     #[error("connection closed before the response was complete")]
-    Ended,
+    Closed,
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("failed to read the request body: {0}")]
     Body(#[from] BodyError),
     #[error("request body is shorter than its Content-Length")]
-    Cut,
+    BodyTooShort,
     #[error("{0}")]
     Http2(#[from] h2::Error),
 }
 
 impl UpstreamError {
     /// Returns whether the upstream ended the exchange, possibly after it had processed the request.
-    pub(crate) fn may_follow_processing(&self) -> bool {
+    pub(crate) fn may_be_processed(&self) -> bool {
         matches!(
             self,
-            Self::Unusable | Self::Broken(Fault::Ended | Fault::Io(_) | Fault::Http2(_))
+            Self::InvalidResponse | Self::Broken(TransportError::Closed | TransportError::Io(_) | TransportError::Http2(_))
         )
     }
 
@@ -72,30 +72,30 @@ impl UpstreamError {
             Self::Connect(_) => Some(UpstreamFailure::Connect),
             Self::TlsHandshake(_) => Some(UpstreamFailure::TlsHandshake),
             Self::ConnectTimeout => Some(UpstreamFailure::ConnectTimeout),
-            Self::Overloaded | Self::Exhausted(_) => Some(UpstreamFailure::Overloaded),
+            Self::Overloaded | Self::ResourcesExhausted(_) => Some(UpstreamFailure::Overloaded),
             Self::ResponseTimeout => Some(UpstreamFailure::ResponseTimeout),
             Self::TotalTimeout => Some(UpstreamFailure::TotalTimeout),
-            Self::Broken(_) | Self::Unusable => Some(UpstreamFailure::Broken),
+            Self::Broken(_) | Self::InvalidResponse => Some(UpstreamFailure::Broken),
             Self::ClientStalled | Self::ClientGone | Self::BodyTooLarge => None,
         }
     }
 
     /// Classifies a failure to connect to `address`.
-    pub(super) fn of_dialling(error: io::Error, address: SocketAddr) -> Self {
+    pub(super) fn from_connect(error: io::Error, address: SocketAddr) -> Self {
         // EADDRNOTAVAIL means either that no local port is free or that the address family is disabled.
-        if is_of_this_machine(&error) && is_routable(address) {
-            Self::Exhausted(error)
+        if is_local_exhaustion(&error) && is_routable(address) {
+            Self::ResourcesExhausted(error)
         } else {
             Self::Connect(io::Error::new(error.kind(), format!("{address}: {error}")))
         }
     }
 
     /// Whether nothing was sent, and another endpoint may accept a connection.
-    pub(super) fn is_of_connecting(&self) -> bool {
+    pub(super) fn is_connect_failure(&self) -> bool {
         match self {
             Self::Connect(_) | Self::TlsHandshake(_) | Self::ConnectTimeout => true,
             // Local ports run out per destination.
-            Self::Exhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
+            Self::ResourcesExhausted(error) => error.kind() == io::ErrorKind::AddrNotAvailable,
             _ => false,
         }
     }
@@ -103,35 +103,35 @@ impl UpstreamError {
 
 /// What became of a request that was lost without a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
+pub(crate) enum LossReason {
     /// The server began neither with it nor with any after it: it said GOAWAY (RFC 9113 §6.8).
-    Unbegun,
+    GoAway,
     /// The server did not begin with it, and takes others (RFC 9113 §8.7).
-    Refused,
+    RefusedStream,
     /// The server ended the connection before a byte of it had come.
     Undelivered,
     /// Nobody knows: the connection ended, as one does that the upstream closed while idle.
     Unknown,
 }
 
-impl Loss {
+impl LossReason {
     /// `None` when the request was not lost, but failed.
-    pub(super) fn of(error: &UpstreamError) -> Option<Self> {
+    pub(super) fn from_error(error: &UpstreamError) -> Option<Self> {
         match error {
-            UpstreamError::Broken(Fault::Ended) => Some(Self::Unknown),
-            UpstreamError::Broken(Fault::Io(error)) => is_reset(error).then_some(Self::Unknown),
-            UpstreamError::Broken(Fault::Http2(error)) => Self::of_stream(error),
+            UpstreamError::Broken(TransportError::Closed) => Some(Self::Unknown),
+            UpstreamError::Broken(TransportError::Io(error)) => is_reset(error).then_some(Self::Unknown),
+            UpstreamError::Broken(TransportError::Http2(error)) => Self::from_h2(error),
             _ => None,
         }
     }
 
-    fn of_stream(error: &h2::Error) -> Option<Self> {
+    fn from_h2(error: &h2::Error) -> Option<Self> {
         // Streams that the server began with go on after its GOAWAY: h2 ends only the others by it.
         if error.is_go_away() && error.is_remote() {
-            return Some(Self::Unbegun);
+            return Some(Self::GoAway);
         }
         if error.is_reset() && error.is_remote() && error.reason() == Some(h2::Reason::REFUSED_STREAM) {
-            return Some(Self::Refused);
+            return Some(Self::RefusedStream);
         }
         error.get_io().is_some_and(is_reset).then_some(Self::Unknown)
     }
@@ -147,19 +147,19 @@ fn is_reset(error: &io::Error) -> bool {
     reset.contains(&error.kind())
 }
 
-impl Fault {
+impl TransportError {
     /// Whether the server has ended the connection, and not reset it: then what it said last has come. Over TLS, many do so
     /// without a close_notify.
-    pub(super) fn is_end(&self) -> bool {
+    pub(super) fn is_eof(&self) -> bool {
         match self {
-            Self::Ended => true,
+            Self::Closed => true,
             Self::Io(error) => error.kind() == io::ErrorKind::UnexpectedEof,
-            Self::Body(_) | Self::Cut | Self::Http2(_) => false,
+            Self::Body(_) | Self::BodyTooShort | Self::Http2(_) => false,
         }
     }
 
     /// Whether a response breaks a rule of HTTP/1.
-    pub(super) fn is_violation(&self) -> bool {
+    pub(super) fn is_invalid_http(&self) -> bool {
         let Self::Io(error) = self else { return false };
         error.get_ref().is_some_and(|source| source.is::<Violation>())
     }

@@ -20,7 +20,7 @@ pub(crate) struct Timeouts {
 
 impl Timeouts {
     /// Those of an upstream.
-    pub(crate) fn of(config: &UpstreamConfig) -> Self {
+    pub(crate) fn new(config: &UpstreamConfig) -> Self {
         Self {
             response: Some(config.response_timeout),
             idle: config.idle_timeout,
@@ -29,14 +29,14 @@ impl Timeouts {
     }
 
     /// The same, but for what a route says of its `response` and in `total`, where zero is no bound.
-    pub(crate) fn or(self, response: Option<Duration>, total: Option<Duration>) -> Self {
-        let bound = |said: Option<Duration>, otherwise| match said {
-            Some(said) => Some(said).filter(|said| !said.is_zero()),
-            None => otherwise,
+    pub(crate) fn with_overrides(self, response: Option<Duration>, total: Option<Duration>) -> Self {
+        let resolve = |timeout: Option<Duration>, default| match timeout {
+            Some(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),
+            None => default,
         };
         Self {
-            response: bound(response, self.response),
-            total: bound(total, self.total),
+            response: resolve(response, self.response),
+            total: resolve(total, self.total),
             ..self
         }
     }

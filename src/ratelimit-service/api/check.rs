@@ -10,13 +10,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tonic::body::Body;
 
-use crate::decision::answer::ServiceAnswer;
+use crate::decision::answer::ServiceDecision;
 use crate::decision::request_log::RequestLog;
-use crate::decision::rule_check::Client;
-use crate::decision::state::Judge;
-use crate::metrics::{Api, Outcome};
+use crate::decision::rule_check::CheckClient;
+use crate::decision::state::Evaluator;
+use crate::metrics::{Api, CallOutcome};
 use crate::server::listener::json;
-use crate::validation::{AskedDescriptor, Unanswerable};
+use crate::validation::{CheckDescriptor, RequestError};
 
 /// Carries the key of a question by query.
 const X_WEIR_KEY: &str = "x-weir-key";
@@ -24,33 +24,33 @@ const X_WEIR_KEY: &str = "x-weir-key";
 /// One question.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckRequest {
-    about: About,
+    target: CheckTarget,
     hits: Option<u64>,
     denied_status: StatusCode,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum About {
+enum CheckTarget {
     Rule {
         name: String,
-        client: Client,
+        client: CheckClient,
         queue: Option<bool>,
     },
     /// The limit comes with the check.
     Limit {
         name: String,
         limit: String,
-        client: Client,
+        client: CheckClient,
     },
     Descriptors {
         domain: String,
-        asked: Vec<AskedDescriptor>,
+        descriptors: Vec<CheckDescriptor>,
     },
 }
 
 /// Why a question cannot be read, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Malformed {
+pub enum CheckParseError {
     /// A parameter that does not exist.
     #[error(
         "unknown parameter `{0}`: supported parameters are rule, name, limit, key, ip, consumer, hits, \
@@ -90,136 +90,136 @@ impl CheckRequest {
     /// Reads a question from the query of a GET and its headers.
     ///
     /// # Errors
-    /// [`Malformed`].
-    pub fn from_query(query: &str, headers: &HeaderMap) -> Result<Self, Malformed> {
-        let mut question = CheckQuestion::default();
+    /// [`CheckParseError`].
+    pub fn from_query(query: &str, headers: &HeaderMap) -> Result<Self, CheckParseError> {
+        let mut params = CheckParams::default();
         let (mut hits, mut queue, mut denied_status) = (None, None, None);
         let mut entries = Vec::new();
         for (name, value) in form_urlencoded::parse(query.as_bytes()) {
             let (slot, name): (&mut Option<String>, &'static str) = match name.as_ref() {
-                "rule" => (&mut question.rule, "rule"),
-                "name" => (&mut question.name, "name"),
-                "limit" => (&mut question.limit, "limit"),
-                "key" => (&mut question.key, "key"),
-                "ip" => (&mut question.ip, "ip"),
-                "consumer" => (&mut question.consumer, "consumer"),
+                "rule" => (&mut params.rule, "rule"),
+                "name" => (&mut params.name, "name"),
+                "limit" => (&mut params.limit, "limit"),
+                "key" => (&mut params.key, "key"),
+                "ip" => (&mut params.ip, "ip"),
+                "consumer" => (&mut params.consumer, "consumer"),
                 "hits" => (&mut hits, "hits"),
                 "queue" => (&mut queue, "queue"),
-                "domain" => (&mut question.domain, "domain"),
+                "domain" => (&mut params.domain, "domain"),
                 "denied_status" => (&mut denied_status, "denied_status"),
                 "entry" => {
                     entries.push(value.into_owned());
                     continue;
                 }
-                other => return Err(Malformed::Unknown(other.chars().take(64).collect())),
+                other => return Err(CheckParseError::Unknown(other.chars().take(64).collect())),
             };
             if slot.replace(value.into_owned()).is_some() {
-                return Err(Malformed::Twice(name));
+                return Err(CheckParseError::Twice(name));
             }
         }
-        question.hits = parsed(hits, |_| Malformed::Hits)?;
-        question.queue = parsed(queue, |text| Malformed::Unknown(format!("queue={text:.64}")))?;
-        question.denied_status = parsed(denied_status, |_| Malformed::DeniedStatus)?;
-        let has_domain = question.domain.is_some() && question.rule.is_none();
+        params.hits = parse_optional(hits, |_| CheckParseError::Hits)?;
+        params.queue = parse_optional(queue, |text| CheckParseError::Unknown(format!("queue={text:.64}")))?;
+        params.denied_status = parse_optional(denied_status, |_| CheckParseError::DeniedStatus)?;
+        let has_domain = params.domain.is_some() && params.rule.is_none();
         match (has_domain, entries.is_empty()) {
-            (true, true) => return Err(Malformed::NoEntries),
+            (true, true) => return Err(CheckParseError::NoEntries),
             (true, false) => {
-                let entries = entries.iter().map(|text| entry(text, headers));
+                let entries = entries.iter().map(|text| parse_entry(text, headers));
                 let entries = entries.collect::<Result<_, _>>()?;
-                question.descriptors.push(Descriptor { entries, hits: None });
+                params.descriptors.push(Descriptor { entries, hits: None });
             }
             (false, true) => {}
-            (false, false) => return Err(Malformed::Which),
+            (false, false) => return Err(CheckParseError::Which),
         }
-        Self::new(question, headers)
+        Self::new(params, headers)
     }
 
     /// Reads a question from the body of a POST.
     ///
     /// # Errors
-    /// [`Malformed`].
-    pub fn from_json(body: &[u8]) -> Result<Self, Malformed> {
-        let question = serde_json::from_slice(body).map_err(|error| Malformed::Json(error.to_string()))?;
-        Self::new(question, &HeaderMap::new())
+    /// [`CheckParseError`].
+    pub fn from_json(body: &[u8]) -> Result<Self, CheckParseError> {
+        let params = serde_json::from_slice(body).map_err(|error| CheckParseError::Json(error.to_string()))?;
+        Self::new(params, &HeaderMap::new())
     }
 
     /// Without a `key`, that of `headers` applies.
-    fn new(question: CheckQuestion, headers: &HeaderMap) -> Result<Self, Malformed> {
-        let (hits, queue) = (question.hits, question.queue);
-        let has_client = question.key.is_some() || question.ip.is_some() || question.consumer.is_some();
-        let key = question.key.map(String::into_bytes);
-        let key = key.or_else(|| sole(headers).map(<[u8]>::to_vec));
-        let client = Client {
+    fn new(params: CheckParams, headers: &HeaderMap) -> Result<Self, CheckParseError> {
+        let (hits, queue) = (params.hits, params.queue);
+        let has_client = params.key.is_some() || params.ip.is_some() || params.consumer.is_some();
+        let key = params.key.map(String::into_bytes);
+        let key = key.or_else(|| key_header(headers).map(<[u8]>::to_vec));
+        let client = CheckClient {
             is_ambiguous: key.is_none() && headers.contains_key(X_WEIR_KEY),
             key,
-            ip: question.ip,
-            consumer: question.consumer,
+            ip: params.ip,
+            consumer: params.consumer,
         };
-        let is_single = question.descriptors.is_empty();
-        let about = match (question.rule, question.name, question.limit, question.domain) {
-            (Some(name), None, None, None) if is_single => About::Rule { name, client, queue },
-            (None, Some(name), Some(limit), None) if is_single => About::Limit { name, limit, client },
+        let has_no_descriptors = params.descriptors.is_empty();
+        let target = match (params.rule, params.name, params.limit, params.domain) {
+            (Some(name), None, None, None) if has_no_descriptors => CheckTarget::Rule { name, client, queue },
+            (None, Some(name), Some(limit), None) if has_no_descriptors => CheckTarget::Limit { name, limit, client },
             (None, None, None, Some(domain)) if !has_client => {
-                let asked = |one: Descriptor| AskedDescriptor {
+                let convert = |one: Descriptor| CheckDescriptor {
                     hits: one.hits.or(hits).unwrap_or(1),
                     entries: one
                         .entries
                         .into_iter()
-                        .map(|entry| (entry.key, entry.value))
+                        .map(|parse_entry| (parse_entry.key, parse_entry.value))
                         .collect(),
                 };
-                let asked = question.descriptors.into_iter().map(asked).collect();
-                About::Descriptors { domain, asked }
+                let convert = params.descriptors.into_iter().map(convert).collect();
+                CheckTarget::Descriptors { domain, descriptors: convert }
             }
-            _ => return Err(Malformed::Which),
+            _ => return Err(CheckParseError::Which),
         };
         Ok(Self {
-            about,
+            target,
             hits,
-            denied_status: status(question.denied_status)?,
+            denied_status: status(params.denied_status)?,
         })
     }
 
     /// Decides it.
-    pub(crate) async fn answer(&self, judge: &Judge, log: &RequestLog) -> Response<Body> {
-        let answer = match &self.about {
-            About::Rule { name, client, queue } => judge.ask_rule(name, client, self.hits, *queue).await,
-            About::Limit { name, limit, client } => judge.ask_limit((name, limit), client, self.hits).await,
-            About::Descriptors { domain, asked } => judge.ask(domain, asked).await,
+    pub(crate) async fn evaluate(&self, evaluator: &Evaluator, log: &RequestLog) -> Response<Body> {
+        let result = match &self.target {
+            CheckTarget::Rule { name, client, queue } => evaluator.check_rule(name, client, self.hits, *queue).await,
+            CheckTarget::Limit { name, limit, client } => evaluator.check_limit((name, limit), client, self.hits).await,
+            CheckTarget::Descriptors { domain, descriptors } => evaluator.check_descriptors(domain, descriptors).await,
         };
-        match answer {
-            Ok(answer) => {
-                judge.metrics.asked(Api::Check, answer.outcome());
-                let (domain, asked) = match &self.about {
-                    About::Rule { .. } | About::Limit { .. } => (None, &[][..]),
-                    About::Descriptors { domain, asked } => (Some(domain.as_str()), &asked[..]),
+        match result {
+            Ok(result) => {
+                evaluator.metrics.record_call(Api::Check, result.outcome());
+                let (domain, descriptors) = match &self.target {
+                    CheckTarget::Rule { .. } | CheckTarget::Limit { .. } => (None, &[][..]),
+                    CheckTarget::Descriptors { domain, descriptors } => (Some(domain.as_str()), &descriptors[..]),
                 };
-                log.decided(&answer, domain, asked.iter().map(|asked| &asked.entries[..]));
-                self.respond(&answer)
+                log.log_result(&result, domain, descriptors.iter().map(|descriptors| &descriptors.entries[..]));
+                self.respond(&result)
             }
-            Err(why) => {
-                judge.metrics.asked(Api::Check, Outcome::Malformed);
-                let status = match why {
-                    Unanswerable::NoRule(_) => StatusCode::NOT_FOUND,
+            Err(error) => {
+                evaluator.metrics.record_call(Api::Check, CallOutcome::Malformed);
+                let status = match error {
+                    RequestError::UnknownRule(_) => StatusCode::NOT_FOUND,
                     _ => StatusCode::BAD_REQUEST,
                 };
-                refuse(status, &why.to_string())
+                error_response(status, &error.to_string())
             }
         }
     }
 
-    fn respond(&self, answer: &ServiceAnswer) -> Response<Body> {
-        let status = match answer.is_denied {
+    fn respond(&self, result: &ServiceDecision) -> Response<Body> {
+        let status = match result.is_denied {
             // As in the proxy: a retry cannot succeed.
-            true if answer.is_barred => StatusCode::FORBIDDEN,
+            true if result.is_forbidden => StatusCode::FORBIDDEN,
             true => self.denied_status,
             false => StatusCode::OK,
         };
-        let limited = answer.statuses.iter().filter(|status| status.window.is_some());
+        let limited = result.statuses.iter().filter(|status| status.window.is_some());
         let tightest = limited.min_by_key(|it| (!it.is_over, it.window.map(|window| window.remaining)));
         let window = tightest.and_then(|status| status.window);
-        let view = AnswerView {
-            allowed: !answer.is_denied,
+        let view = ResponseBody {
+            allowed: !result.is_denied,
             rule: tightest
                 .map(|status| status.rule.as_str())
                 .filter(|rule| !rule.is_empty()),
@@ -227,21 +227,21 @@ impl CheckRequest {
             remaining: window.map(|window| window.remaining),
             reset: window.map(|window| window.reset_seconds),
             period: window.map(|window| window.label()),
-            reason: answer.is_denied.then_some(answer.reason),
+            reason: result.is_denied.then_some(result.reason),
         };
         let mut response = json(status, &view);
-        response.headers_mut().extend(answer.headers.clone());
+        response.headers_mut().extend(result.headers.clone());
         response
     }
 }
 
 /// A refusal in words.
-pub(crate) fn refuse(status: StatusCode, message: &str) -> Response<Body> {
+pub(crate) fn error_response(status: StatusCode, message: &str) -> Response<Body> {
     json(status, &serde_json::json!({ "message": message }))
 }
 
 #[derive(Serialize)]
-struct AnswerView<'a> {
+struct ResponseBody<'a> {
     allowed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     rule: Option<&'a str>,
@@ -260,7 +260,7 @@ struct AnswerView<'a> {
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct CheckQuestion {
+struct CheckParams {
     rule: Option<String>,
     name: Option<String>,
     limit: Option<String>,
@@ -279,21 +279,21 @@ struct CheckQuestion {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Descriptor {
-    entries: Vec<EntryBody>,
+    entries: Vec<DescriptorEntry>,
     #[serde(alias = "hits_addend", alias = "hitsAddend")]
     hits: Option<u64>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct EntryBody {
+struct DescriptorEntry {
     key: String,
     #[serde(default)]
     value: String,
 }
 
 /// The value of `X-Weir-Key`, if there is exactly one.
-fn sole(headers: &HeaderMap) -> Option<&[u8]> {
+fn key_header(headers: &HeaderMap) -> Option<&[u8]> {
     let mut values = headers.get_all(X_WEIR_KEY).iter();
     match (values.next(), values.next()) {
         (Some(value), None) => Some(value.as_bytes()),
@@ -302,23 +302,23 @@ fn sole(headers: &HeaderMap) -> Option<&[u8]> {
 }
 
 /// `KEY:VALUE`, or `KEY` whose value is in the header.
-fn entry(text: &str, headers: &HeaderMap) -> Result<EntryBody, Malformed> {
-    let from_header = || Some((text, std::str::from_utf8(sole(headers)?).ok()?));
+fn parse_entry(text: &str, headers: &HeaderMap) -> Result<DescriptorEntry, CheckParseError> {
+    let from_header = || Some((text, std::str::from_utf8(key_header(headers)?).ok()?));
     let found = text.split_once(':').or_else(from_header);
-    let (key, value) = found.ok_or_else(|| Malformed::NoValue(text.chars().take(64).collect()))?;
+    let (key, value) = found.ok_or_else(|| CheckParseError::NoValue(text.chars().take(64).collect()))?;
     let (key, value) = (key.to_owned(), value.to_owned());
-    Ok(EntryBody { key, value })
+    Ok(DescriptorEntry { key, value })
 }
 
-fn parsed<T: FromStr>(text: Option<String>, invalid: fn(&str) -> Malformed) -> Result<Option<T>, Malformed> {
+fn parse_optional<T: FromStr>(text: Option<String>, invalid: fn(&str) -> CheckParseError) -> Result<Option<T>, CheckParseError> {
     text.map(|text| text.parse().map_err(|_| invalid(&text)))
         .transpose()
 }
 
-fn status(number: Option<u16>) -> Result<StatusCode, Malformed> {
+fn status(number: Option<u16>) -> Result<StatusCode, CheckParseError> {
     let number = number.unwrap_or(429);
     let status = StatusCode::from_u16(number)
         .ok()
         .filter(StatusCode::is_client_error);
-    status.ok_or(Malformed::DeniedStatus)
+    status.ok_or(CheckParseError::DeniedStatus)
 }

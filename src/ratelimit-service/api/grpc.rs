@@ -13,9 +13,9 @@ use tonic::server::{Grpc, UnaryService};
 use tonic::{Code, Status};
 
 use crate::decision::request_log::RequestLog;
-use crate::decision::state::Judge;
-use crate::metrics::{Api, Outcome};
-use crate::protocol::messages::{HealthCheckRequest, HealthCheckResponse, Serving};
+use crate::decision::state::Evaluator;
+use crate::metrics::{Api, CallOutcome};
+use crate::protocol::messages::{HealthCheckRequest, HealthCheckResponse, ServingStatus};
 use crate::protocol::protobuf::{self, BytesCodec};
 
 /// Where Envoy asks.
@@ -32,13 +32,13 @@ pub(crate) const SMALL_MESSAGE_BYTES_MAX: usize = 64 << 10;
 
 /// Answers a call of `ShouldRateLimit`.
 pub(crate) async fn should_rate_limit(
-    judge: &Arc<Judge>,
+    evaluator: &Arc<Evaluator>,
     request: Request<Incoming>,
     log: &RequestLog,
 ) -> Response<Body> {
-    let (callee, log) = (Arc::clone(judge), log.clone());
+    let (shared, log) = (Arc::clone(evaluator), log.clone());
     let response = unary(request, protobuf::MESSAGE_BYTES_MAX, |message| async move {
-        let reply = callee
+        let reply = shared
             .should_rate_limit(&protobuf::decode_call(message)?, &log)
             .await?;
         Ok(protobuf::encode_reply(&reply))
@@ -46,7 +46,7 @@ pub(crate) async fn should_rate_limit(
     .await;
     // Only errors have the status in the headers.
     if response.headers().contains_key(Status::GRPC_STATUS) {
-        judge.metrics.asked(Api::Envoy, Outcome::Malformed);
+        evaluator.metrics.record_call(Api::Envoy, CallOutcome::Malformed);
     }
     response
 }
@@ -64,8 +64,8 @@ pub(crate) async fn health(is_server_up: bool, is_ready: bool, request: Request<
             }
         };
         let status = match is_serving {
-            true => Serving::Serving.into(),
-            false => Serving::NotServing.into(),
+            true => ServingStatus::Serving.into(),
+            false => ServingStatus::NotServing.into(),
         };
         Ok(HealthCheckResponse { status }.encode_to_vec().into())
     })
@@ -82,12 +82,12 @@ where
     F: Future<Output = Result<Bytes, Status>> + Send + 'static,
 {
     let mut grpc = Grpc::new(BytesCodec).max_decoding_message_size(bytes_max);
-    grpc.unary(Method(Some(method)), request).await
+    grpc.unary(UnaryHandler(Some(method)), request).await
 }
 
-struct Method<M>(Option<M>);
+struct UnaryHandler<M>(Option<M>);
 
-impl<M, F> UnaryService<Bytes> for Method<M>
+impl<M, F> UnaryService<Bytes> for UnaryHandler<M>
 where
     M: FnOnce(Bytes) -> F,
     F: Future<Output = Result<Bytes, Status>> + Send + 'static,
@@ -102,7 +102,7 @@ where
 }
 
 /// A response of nothing but a status.
-pub(crate) fn refuse(code: Code, message: &str) -> Response<Body> {
+pub(crate) fn error_response(code: Code, message: &str) -> Response<Body> {
     Status::new(code, message).into_http()
 }
 

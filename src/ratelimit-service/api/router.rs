@@ -16,8 +16,8 @@ use weir_node::http::cross_site;
 use super::check::{self, CheckRequest};
 use super::grpc;
 use crate::decision::request_log::RequestLog;
-use crate::decision::state::Judge;
-use crate::metrics::{Api, Outcome};
+use crate::decision::state::Evaluator;
+use crate::metrics::{Api, CallOutcome};
 use crate::server::listener::REQUEST_TIMEOUT;
 
 /// Largest body of `POST /v1/check`.
@@ -25,37 +25,37 @@ const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Authenticates requests and passes them to their API.
 pub(crate) struct Router {
-    judge: Arc<Judge>,
+    evaluator: Arc<Evaluator>,
     /// What is compared in place of the token: the time that takes tells nothing of it.
-    token: Option<[u8; 32]>,
+    token_hash: Option<[u8; 32]>,
     /// Whether only this machine reaches it.
     on_loopback: bool,
-    is_ready: IsReady,
+    is_ready: ReadinessCheck,
 }
 
 impl Router {
     pub(crate) fn new(
-        judge: Arc<Judge>,
+        evaluator: Arc<Evaluator>,
         token: Option<&str>,
         address: SocketAddr,
-        is_ready: IsReady,
+        is_ready: ReadinessCheck,
     ) -> Self {
         Self {
-            judge,
-            token: token.map(|token| Sha256::digest(token).into()),
+            evaluator,
+            token_hash: token.map(|token| Sha256::digest(token).into()),
             on_loopback: address.ip().is_loopback(),
             is_ready,
         }
     }
 
     /// Answers one request. The waits of a check have the gateway's bounds; all else ends within [`REQUEST_TIMEOUT`].
-    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Body> {
+    pub(crate) async fn handle(&self, request: Request<Incoming>) -> Response<Body> {
         let log = match request.uri().path() {
             grpc::HEALTH_CHECK => RequestLog::default(),
             _ => RequestLog::new(request.headers()),
         };
         let response = self.dispatch(request, &log).await;
-        log.finished(&response);
+        log.log_response(&response);
         response
     }
 
@@ -65,50 +65,50 @@ impl Router {
             "/v1/check" => Api::Check,
             grpc::SHOULD_RATE_LIMIT | grpc::HEALTH_CHECK if version == Version::HTTP_2 => Api::Envoy,
             _ if grpc::is_grpc(request.headers()) && version == Version::HTTP_2 => {
-                return grpc::refuse(GrpcCode::Unimplemented, "unknown gRPC method");
+                return grpc::error_response(GrpcCode::Unimplemented, "unknown gRPC method");
             }
             _ => {
                 let message = "path not found: use `/v1/check`, or Envoy's rate limit service over HTTP/2";
-                return check::refuse(StatusCode::NOT_FOUND, message);
+                return check::error_response(StatusCode::NOT_FOUND, message);
             }
         };
         let is_health = request.uri().path() == grpc::HEALTH_CHECK;
-        if !is_health && !self.admits(request.headers()) {
-            self.judge.metrics.asked(api, Outcome::Unauthorized);
+        if !is_health && !self.is_authorized(request.headers()) {
+            self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             return unauthorized(api);
         }
         // A question counts, a GET too: no page may have a browser use up what others have left.
         if api == Api::Check
-            && self.token.is_none()
+            && self.token_hash.is_none()
             && cross_site::may_be_from_page(version, request.headers(), self.on_loopback)
         {
-            self.judge.metrics.asked(api, Outcome::Unauthorized);
+            self.evaluator.metrics.record_call(api, CallOutcome::Unauthorized);
             let message = "browser requests require a token: set `ratelimit.token`; a proxy that checks on behalf of a \
              browser must send the key in `X-Weir-Key`";
-            return check::refuse(StatusCode::FORBIDDEN, message);
+            return check::error_response(StatusCode::FORBIDDEN, message);
         }
         if api == Api::Check {
             return self.check(request, log).await;
         }
-        let answer = async {
+        let response = async {
             if is_health {
                 let is_ready = (self.is_ready)();
                 return grpc::health(is_ready, is_ready, request).await;
             }
-            grpc::should_rate_limit(&self.judge, request, log).await
+            grpc::should_rate_limit(&self.evaluator, request, log).await
         };
-        timeout(REQUEST_TIMEOUT, answer).await.unwrap_or_else(|_| {
-            self.judge.metrics.asked(api, Outcome::Malformed);
-            grpc::refuse(GrpcCode::DeadlineExceeded, "request timed out")
+        timeout(REQUEST_TIMEOUT, response).await.unwrap_or_else(|_| {
+            self.evaluator.metrics.record_call(api, CallOutcome::Malformed);
+            grpc::error_response(GrpcCode::DeadlineExceeded, "request timed out")
         })
     }
 
     async fn check(&self, request: Request<Incoming>, log: &RequestLog) -> Response<Body> {
         let malformed = |status, message: &str| {
-            self.judge.metrics.asked(Api::Check, Outcome::Malformed);
-            check::refuse(status, message)
+            self.evaluator.metrics.record_call(Api::Check, CallOutcome::Malformed);
+            check::error_response(status, message)
         };
-        let question = match *request.method() {
+        let parsed = match *request.method() {
             Method::GET | Method::HEAD => {
                 CheckRequest::from_query(request.uri().query().unwrap_or_default(), request.headers())
             }
@@ -126,25 +126,25 @@ impl Router {
                 }
             },
             _ => {
-                let mut refusal = malformed(
+                let mut response = malformed(
                     StatusCode::METHOD_NOT_ALLOWED,
                     "method not allowed: use GET, HEAD or POST",
                 );
-                refusal
+                response
                     .headers_mut()
                     .insert(ALLOW, HeaderValue::from_static("GET, HEAD, POST"));
-                return refusal;
+                return response;
             }
         };
-        match question {
-            Ok(question) => question.answer(&self.judge, log).await,
-            Err(why) => malformed(StatusCode::BAD_REQUEST, &why.to_string()),
+        match parsed {
+            Ok(parsed) => parsed.evaluate(&self.evaluator, log).await,
+            Err(error) => malformed(StatusCode::BAD_REQUEST, &error.to_string()),
         }
     }
 
     /// Whether the caller has the token, if one is needed.
-    fn admits(&self, headers: &HeaderMap) -> bool {
-        let Some(token) = &self.token else { return true };
+    fn is_authorized(&self, headers: &HeaderMap) -> bool {
+        let Some(token) = &self.token_hash else { return true };
         let given = headers
             .get(AUTHORIZATION)
             .and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
@@ -156,15 +156,15 @@ fn unauthorized(api: Api) -> Response<Body> {
     let message =
         "missing or invalid token: send `Authorization: Bearer TOKEN` with the value of `ratelimit.token`";
     match api {
-        Api::Envoy => grpc::refuse(GrpcCode::Unauthenticated, message),
+        Api::Envoy => grpc::error_response(GrpcCode::Unauthenticated, message),
         Api::Check => {
-            let mut refusal = check::refuse(StatusCode::UNAUTHORIZED, message);
-            let headers = refusal.headers_mut();
+            let mut response = check::error_response(StatusCode::UNAUTHORIZED, message);
+            let headers = response.headers_mut();
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
-            refusal
+            response
         }
     }
 }
 
 /// Whether the node takes requests: what the health service says.
-pub type IsReady = Arc<dyn Fn() -> bool + Send + Sync>;
+pub type ReadinessCheck = Arc<dyn Fn() -> bool + Send + Sync>;

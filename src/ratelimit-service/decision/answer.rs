@@ -4,31 +4,31 @@ use http::HeaderMap;
 use weir_core::decide::{Rules, WindowState};
 use weir_core::{Period, UnixMillis};
 
-use crate::descriptors::matcher::{KnownDescriptor, KnownLimit};
-use crate::metrics::Outcome;
+use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit};
+use crate::metrics::CallOutcome;
 
 /// What the caller is told.
 #[derive(Debug, Default)]
-pub(crate) struct ServiceAnswer {
+pub(crate) struct ServiceDecision {
     /// Some enforcing limit has no room.
     pub(crate) is_denied: bool,
     /// A denylist or a missing key rejects it, regardless of its usage.
-    pub(crate) is_barred: bool,
+    pub(crate) is_forbidden: bool,
     /// A denial is counted nowhere.
     pub(crate) is_atomic: bool,
     /// Why, if it is denied.
     pub(crate) reason: &'static str,
     /// Some limit applies.
-    pub(crate) is_limited: bool,
+    pub(crate) has_limit: bool,
     /// One for each descriptor.
-    pub(crate) statuses: Vec<Status>,
+    pub(crate) statuses: Vec<LimitStatus>,
     /// For the response to the client.
     pub(crate) headers: HeaderMap,
 }
 
 /// How one descriptor stands.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Status {
+pub(crate) struct LimitStatus {
     pub(crate) is_over: bool,
     pub(crate) is_unlimited: bool,
     pub(crate) in_quota_mode: bool,
@@ -58,36 +58,36 @@ impl StatusWindow {
     }
 }
 
-impl ServiceAnswer {
+impl ServiceDecision {
     /// Returns the outcome for metrics.
-    pub(crate) fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> CallOutcome {
         match self {
-            Self { is_denied: true, .. } => Outcome::Denied,
-            Self { is_limited: true, .. } => Outcome::Admitted,
-            _ => Outcome::Unlimited,
+            Self { is_denied: true, .. } => CallOutcome::Denied,
+            Self { has_limit: true, .. } => CallOutcome::Admitted,
+            _ => CallOutcome::Unlimited,
         }
     }
 }
 
-impl Status {
+impl LimitStatus {
     /// Of a descriptor that is `known`, whose question is denied or not.
     ///
     /// A window without room shows nothing left, and one with room what is left: see [`Limiter::check`].
     pub(crate) fn new(
-        known: &KnownDescriptor,
+        descriptor: &MatchedLimit,
         rules: &Rules,
         windows: &[WindowState],
         is_denied: bool,
         now: UnixMillis,
     ) -> Self {
         let mut status = Self {
-            name: known.name.clone(),
+            name: descriptor.name.clone(),
             ..Self::default()
         };
-        match known.limit {
-            KnownLimit::Unlimited => status.is_unlimited = true,
-            KnownLimit::Nothing(period) => {
-                status.is_over = !known.shadow;
+        match descriptor.limit {
+            ResolvedLimit::Unlimited => status.is_unlimited = true,
+            ResolvedLimit::Zero(period) => {
+                status.is_over = !descriptor.shadow;
                 let end = period.window_at(now).end;
                 status.window = Some(StatusWindow {
                     limit: 0,
@@ -97,13 +97,13 @@ impl Status {
                     state: None,
                 });
             }
-            KnownLimit::Rule(place) => {
-                status.rule = rules.get(place).map(|rule| rule.name.clone()).unwrap_or_default();
+            ResolvedLimit::Rule(rule_index) => {
+                status.rule = rules.get(rule_index).map(|rule| rule.name.clone()).unwrap_or_default();
                 let tightest = windows
                     .iter()
                     .min_by_key(|w| (w.remaining, std::cmp::Reverse(w.period.nominal())));
                 let is_full = tightest.is_some_and(|state| state.remaining == 0);
-                status.is_over = is_denied && is_full && !known.shadow;
+                status.is_over = is_denied && is_full && !descriptor.shadow;
                 status.window = tightest.map(|state| StatusWindow {
                     limit: state.limit,
                     period: state.period,

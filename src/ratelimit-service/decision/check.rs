@@ -12,124 +12,124 @@ use weir_core::{Hits, Identity, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 
-use super::answer::{ServiceAnswer, Status};
-use crate::decision::state::{Edition, Judge, SHARD};
-use crate::descriptors::matcher::{KnownDescriptor, KnownLimit, drop_replaced};
-use crate::validation::{AskedDescriptor, Unanswerable, check_form};
+use super::answer::{ServiceDecision, LimitStatus};
+use crate::decision::state::{ActiveConfig, Evaluator, SHARD};
+use crate::descriptors::matcher::{MatchedLimit, ResolvedLimit, drop_replaced};
+use crate::validation::{CheckDescriptor, RequestError, validate_descriptors};
 
 /// One descriptor of a check, with its limit.
-pub(crate) struct JudgedDescriptor<'q> {
+pub(crate) struct CheckItem<'q> {
     pub(crate) identity: Identity<'q>,
     pub(crate) key: KeyHash,
     pub(crate) hits: u64,
-    pub(crate) known: Option<KnownDescriptor>,
+    pub(crate) matched: Option<MatchedLimit>,
 }
 
-impl Judge {
+impl Evaluator {
     /// Decides a check of the descriptors of a domain.
-    pub(crate) async fn ask(
+    pub(crate) async fn check_descriptors(
         &self,
         domain: &str,
-        asked: &[AskedDescriptor],
-    ) -> Result<ServiceAnswer, Unanswerable> {
-        check_form(domain, asked)?;
-        let edition = self.edition.load_full();
-        let descriptors = edition.descriptors()?;
-        self.report_ignored_list(&edition);
+        requested: &[CheckDescriptor],
+    ) -> Result<ServiceDecision, RequestError> {
+        validate_descriptors(domain, requested)?;
+        let config = self.config.load_full();
+        let descriptors = config.descriptors()?;
+        self.report_ignored_list(&config);
         let domain = descriptors.tree.domain(domain);
-        let mut matches: Vec<_> = asked
+        let mut matches: Vec<_> = requested
             .iter()
-            .map(|asked| descriptors.find(domain, &asked.entries))
+            .map(|requested| descriptors.find(domain, &requested.entries))
             .collect();
         drop_replaced(&mut matches);
-        let counted = asked.iter().zip(&matches).map(|(asked, found)| {
+        let counted = requested.iter().zip(&matches).map(|(requested, found)| {
             found.map_or_else(Cow::default, |found| {
-                descriptors.tree.counted_entries(found.node, &asked.entries)
+                descriptors.tree.counted_entries(found.node, &requested.entries)
             })
         });
         let counted: Vec<_> = counted.collect();
-        let items = asked
+        let items = requested
             .iter()
             .zip(matches)
             .zip(&counted)
-            .map(|((asked, found), entries)| {
+            .map(|((requested, found), entries)| {
                 let identity = Identity::Descriptor(entries);
-                JudgedDescriptor {
+                CheckItem {
                     key: self.hasher.hash(&identity),
                     identity,
-                    hits: asked.hits,
-                    known: found.map(|found| found.known()),
+                    hits: requested.hits,
+                    matched: found.map(|found| found.to_limit()),
                 }
             });
-        self.decide(&edition, &items.collect::<Vec<_>>(), false).await
+        self.decide(&config, &items.collect::<Vec<_>>(), false).await
     }
 
     /// Decides `items`. It waits for peers as long as the gateway does, and with `queue` in the queues of their rules.
     pub(crate) async fn decide(
         &self,
-        edition: &Edition,
-        items: &[JudgedDescriptor<'_>],
+        config: &ActiveConfig,
+        items: &[CheckItem<'_>],
         queue: bool,
-    ) -> Result<ServiceAnswer, Unanswerable> {
-        let enforcing = |item: &&JudgedDescriptor<'_>| item.known.as_ref().is_some_and(|known| !known.shadow);
+    ) -> Result<ServiceDecision, RequestError> {
+        let enforcing = |item: &&CheckItem<'_>| item.matched.as_ref().is_some_and(|known| !known.shadow);
         let counted = charges(items.iter().filter(enforcing).filter(|item| item.hits > 0))?;
-        let looked = charges(items.iter().filter(enforcing).filter(|item| item.hits == 0))?;
+        let read_only = charges(items.iter().filter(enforcing).filter(|item| item.hits == 0))?;
         let mut shadows = Vec::new();
         for (at, item) in items.iter().enumerate().filter(|(_, item)| !enforcing(item)) {
             shadows.extend(charges([item])?.first().map(|charge| (at, *charge)));
         }
         self.decider
-            .resync(counted.iter().chain(&looked).copied(), WaitBudget::FULL)
+            .resync(counted.iter().chain(&read_only).copied(), WaitBudget::UNLIMITED)
             .await;
         let now = wall_clock();
-        let glance = self.limiter().peek(&looked, now);
-        let is_barred = items
+        let peeked = self.limiter().peek(&read_only, now);
+        let has_zero_limit = items
             .iter()
             .filter(enforcing)
-            .any(JudgedDescriptor::admits_nothing);
-        let decision = if is_barred || glance.outcome != Outcome::Admitted {
+            .any(CheckItem::is_zero_limit);
+        let decision = if has_zero_limit || peeked.outcome != Outcome::Admitted {
             self.limiter().peek(&counted, now)
         } else {
             let budget = match queue {
-                true => WaitBudget::FULL,
+                true => WaitBudget::UNLIMITED,
                 // The pause check has already run.
-                false => WaitBudget::brief(Duration::ZERO, Duration::MAX),
+                false => WaitBudget::short(Duration::ZERO, Duration::MAX),
             };
             self.decider.decide_without_slots(&counted, now, budget).await
         };
         let announcement = self.decider.announce(decision.due);
         let is_denied =
-            is_barred || glance.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
+            has_zero_limit || peeked.outcome != Outcome::Admitted || decision.outcome != Outcome::Admitted;
         let mut is_new = decision.created;
         if is_denied {
-            let outcomes = [(&glance, &looked), (&decision, &counted)];
+            let outcomes = [(&peeked, &read_only), (&decision, &counted)];
             if let Some((denial, charges)) = outcomes
                 .into_iter()
                 .find(|(it, _)| it.outcome != Outcome::Admitted)
             {
-                is_new |= edition
+                is_new |= config
                     .counters
-                    .denied(denial, denied_key(charges, denial), SHARD);
+                    .record_denied(denial, denied_key(charges, denial), SHARD);
             }
         } else {
             let charges = counted
                 .iter()
-                .chain(&looked)
+                .chain(&read_only)
                 .chain(shadows.iter().map(|(_, charge)| charge));
-            edition
+            config
                 .counters
-                .admitted(charges.map(|charge| charge.rule), SHARD);
-            self.meter(&counted, &decision, now);
+                .count_admitted(charges.map(|charge| charge.rule), SHARD);
+            self.record_usage(&counted, &decision, now);
         }
         if is_new {
-            let charged = items.iter().filter(|item| item.charged().is_some());
+            let charged = items.iter().filter(|item| item.rule_and_key().is_some());
             charged.for_each(|item| self.limiter().names().record(item.key, &item.identity));
             self.limiter()
                 .clients()
-                .share_if_limited(&decision, &counted, now);
+                .share_denied_name(&decision, &counted, now);
         }
-        if self.limiter().clients().are_tracked() {
-            for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.charged()?))) {
+        if self.limiter().clients().needs_tracking() {
+            for (item, (rule, key)) in items.iter().filter_map(|item| Some((item, item.rule_and_key()?))) {
                 self.limiter().clients().track(rule, key, &item.identity, now);
             }
         }
@@ -138,43 +138,43 @@ impl Judge {
         }
         let shadowed = shadows
             .iter()
-            .map(|(at, charge)| (*at, self.shadow(edition, *charge, &items[*at], is_denied)));
+            .map(|(at, charge)| (*at, self.count_shadow(config, *charge, &items[*at], is_denied)));
         let shadowed: HashMap<usize, Decision> = shadowed.collect();
-        let of_counted = by_key(&counted, &decision);
-        let of_looked = by_key(&looked, &glance);
-        let status = |(at, item): (usize, &JudgedDescriptor<'_>)| {
+        let counted_states = states_by_key(&counted, &decision);
+        let peeked_states = states_by_key(&read_only, &peeked);
+        let status = |(at, item): (usize, &CheckItem<'_>)| {
             let shadow = shadowed.get(&at).map(|decision| decision.windows.as_slice());
-            let of = if item.hits == 0 { &of_looked } else { &of_counted };
-            let windows = shadow.or_else(|| of.get(&item.charged()?).copied());
+            let states = if item.hits == 0 { &peeked_states } else { &counted_states };
+            let windows = shadow.or_else(|| states.get(&item.rule_and_key()?).copied());
             let windows = windows.unwrap_or_default();
-            let status = |known| Status::new(known, &edition.rules, windows, is_denied, now);
-            item.known.as_ref().map(status).unwrap_or_default()
+            let status = |known| LimitStatus::new(known, &config.rules, windows, is_denied, now);
+            item.matched.as_ref().map(status).unwrap_or_default()
         };
         let statuses = items.iter().enumerate().map(status).collect();
-        Ok(ServiceAnswer {
+        Ok(ServiceDecision {
             is_denied,
-            is_barred: false,
+            is_forbidden: false,
             is_atomic: true,
             reason: decision.reason.label(),
-            is_limited: items.iter().any(JudgedDescriptor::is_limited),
+            has_limit: items.iter().any(CheckItem::has_limit),
             statuses,
-            headers: edition.headers(decision, glance),
+            headers: config.headers(decision, peeked),
         })
     }
 
     /// Counts the `charges` of `decision` for usage reports.
-    fn meter(&self, charges: &[Charge], decision: &Decision, now: UnixMillis) {
+    fn record_usage(&self, charges: &[Charge], decision: &Decision, now: UnixMillis) {
         for charge in charges {
-            self.limiter().clients().meter(charge, decision, None, now);
+            self.limiter().clients().record_usage(charge, decision, None, now);
         }
     }
 
     /// Counts the charge of a shadow rule, unless the check is denied.
-    fn shadow(
+    fn count_shadow(
         &self,
-        edition: &Edition,
+        config: &ActiveConfig,
         charge: Charge,
-        item: &JudgedDescriptor<'_>,
+        item: &CheckItem<'_>,
         is_denied: bool,
     ) -> Decision {
         let (limiter, now) = (self.limiter(), wall_clock());
@@ -184,7 +184,7 @@ impl Judge {
         let mut decision = limiter.check(&[charge], now);
         limiter.settle_in_full(&[charge], &mut decision, now);
         if item.hits > 0 {
-            self.meter(&[charge], &decision, now);
+            self.record_usage(&[charge], &decision, now);
         }
         drop(self.decider.announce(decision.due));
         if decision.created {
@@ -192,7 +192,7 @@ impl Judge {
         }
         if decision.outcome != Outcome::Admitted {
             self.metrics.shadow_denied();
-            edition.counters.shadowed(charge.rule);
+            config.counters.record_shadowed(charge.rule);
         }
         decision
     }
@@ -201,14 +201,14 @@ impl Judge {
 /// Returns the charges of the `items` that have a rule. Items with the same key become one charge, so that all of them fit or none
 /// does. An item without hits is checked as if it had one.
 fn charges<'i, 'q: 'i>(
-    items: impl IntoIterator<Item = &'i JudgedDescriptor<'q>>,
-) -> Result<Vec<Charge>, Unanswerable> {
+    items: impl IntoIterator<Item = &'i CheckItem<'q>>,
+) -> Result<Vec<Charge>, RequestError> {
     let mut order: Vec<(usize, KeyHash)> = Vec::new();
     let mut sums: HashMap<(usize, KeyHash), u64> = HashMap::new();
     for item in items {
-        let Some(charged) = item.charged() else { continue };
-        let sum = sums.entry(charged).or_insert_with(|| {
-            order.push(charged);
+        let Some(id) = item.rule_and_key() else { continue };
+        let sum = sums.entry(id).or_insert_with(|| {
+            order.push(id);
             0
         });
         *sum = sum.saturating_add(item.hits);
@@ -216,17 +216,17 @@ fn charges<'i, 'q: 'i>(
     let charge = |(rule, key): (usize, KeyHash)| {
         let sum = sums.get(&(rule, key)).copied().unwrap_or_default().max(1);
         let hits = u32::try_from(sum).ok().and_then(Hits::try_new);
-        let hits = hits.ok_or(Unanswerable::Hits(sum))?;
+        let hits = hits.ok_or(RequestError::TooManyHits(sum))?;
         Ok(Charge { rule, key, hits })
     };
     order.into_iter().map(charge).collect()
 }
 
-type States<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
+type WindowStates<'d> = HashMap<(usize, KeyHash), &'d [WindowState]>;
 
 /// The windows of each charge: a decision has them in the order of the charges.
-fn by_key<'d>(charges: &[Charge], decision: &'d Decision) -> States<'d> {
-    let mut states = States::new();
+fn states_by_key<'d>(charges: &[Charge], decision: &'d Decision) -> WindowStates<'d> {
+    let mut states = WindowStates::new();
     let mut rest = decision.windows.as_slice();
     for charge in charges {
         // A rule has one limit of each kind and period. How many it has may change while the edition holds.
@@ -250,27 +250,27 @@ fn denied_key(charges: &[Charge], decision: &Decision) -> Option<KeyHash> {
         return None;
     };
     let denying = decision.windows.get(window)?;
-    let mut all = by_key(charges, decision).into_iter();
+    let mut all = states_by_key(charges, decision).into_iter();
     let ((_, key), _) = all.find(|(_, states)| states.iter().any(|state| std::ptr::eq(state, denying)))?;
     Some(key)
 }
 
-impl JudgedDescriptor<'_> {
+impl CheckItem<'_> {
     /// The place of its rule and its key, if it is counted.
-    fn charged(&self) -> Option<(usize, KeyHash)> {
-        match self.known.as_ref()?.limit {
-            KnownLimit::Rule(place) => Some((place, self.key)),
+    fn rule_and_key(&self) -> Option<(usize, KeyHash)> {
+        match self.matched.as_ref()?.limit {
+            ResolvedLimit::Rule(rule_index) => Some((rule_index, self.key)),
             _ => None,
         }
     }
 
-    fn is_limited(&self) -> bool {
-        let limit = self.known.as_ref().map(|known| known.limit);
-        matches!(limit, Some(KnownLimit::Rule(_) | KnownLimit::Nothing(_)))
+    fn has_limit(&self) -> bool {
+        let limit = self.matched.as_ref().map(|known| known.limit);
+        matches!(limit, Some(ResolvedLimit::Rule(_) | ResolvedLimit::Zero(_)))
     }
 
-    fn admits_nothing(&self) -> bool {
-        let limit = self.known.as_ref().map(|known| known.limit);
-        matches!(limit, Some(KnownLimit::Nothing(_)))
+    fn is_zero_limit(&self) -> bool {
+        let limit = self.matched.as_ref().map(|known| known.limit);
+        matches!(limit, Some(ResolvedLimit::Zero(_)))
     }
 }

@@ -13,12 +13,12 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::time::Instant;
-use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome};
+use weir_core::decide::{Adjustment, Charge, Decision, SyncAction, Outcome};
 use weir_core::{Hits, KeyHash, UnixMillis};
 use weir_node::WaitBudget;
 use weir_telemetry::clock::wall_clock;
 
-use super::state::Judge;
+use super::state::Evaluator;
 use crate::LEASE_WAIT_MAX;
 
 /// The part of [`LEASE_WAIT_MAX`] that a call may spend waiting for the peers' counts after a process pause.
@@ -26,7 +26,7 @@ const PAUSE_WAIT_MAX: Duration = Duration::from_millis(5);
 /// All waits of a call in gossip mode end within this time. Envoy's timeout is 20 ms, and includes the network.
 const WAITS_MAX: Duration = Duration::from_millis(12);
 /// The pauses, in milliseconds, after which denied hits try again to be counted. Together they exceed the timeout of a peer.
-const RECOUNT_PAUSES: [u64; 6] = [10, 20, 40, 80, 160, 320];
+const RECOUNT_DELAYS_MS: [u64; 6] = [10, 20, 40, 80, 160, 320];
 /// Replication is woken after this many descriptors. Left to its tick, it takes in 1,000 changed counters at a time at 10,000
 /// calls per second, and calls on the same core wait almost a millisecond for that.
 pub(crate) const DESCRIPTORS_PER_WAKE: u64 = 128;
@@ -36,24 +36,24 @@ const HITS_MAX: u64 = 1 << 32;
 
 /// What one descriptor asks of its counter.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Demand {
+pub(crate) struct CounterUpdate {
     pub(crate) rule: usize,
     pub(crate) key: KeyHash,
     /// Replaces the limit of the rule.
     pub(crate) limit: Option<u32>,
-    pub(crate) action: Action,
+    pub(crate) action: CounterAction,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub(crate) enum CounterAction {
     Add(u64),
     /// Counts nothing, and passes at exactly the limit.
     Check,
     Refund(u64),
 }
 
-/// The result of a [`Demand`].
-pub(crate) struct Counted {
+/// The result of a [`CounterUpdate`].
+pub(crate) struct UpdateResult {
     pub(crate) key: KeyHash,
     /// Denied if the descriptor is over its limit.
     pub(crate) decision: Decision,
@@ -61,7 +61,7 @@ pub(crate) struct Counted {
     pub(crate) count: u64,
 }
 
-impl Action {
+impl CounterAction {
     pub(crate) fn hits(self) -> u64 {
         match self {
             Self::Add(hits) | Self::Refund(hits) => hits,
@@ -70,24 +70,24 @@ impl Action {
     }
 }
 
-impl Counted {
+impl UpdateResult {
     pub(crate) fn is_over(&self) -> bool {
         self.decision.outcome != Outcome::Admitted
     }
 }
 
-impl Judge {
+impl Evaluator {
     /// Applies `demands`, and returns their results in the same order.
     ///
-    /// With `spare`, descriptors within their limit are only checked if another one is over. Its value says whether a
+    /// With `stop_increments`, descriptors within their limit are only checked if another one is over. Its value says whether a
     /// descriptor without a counter is.
     pub(crate) async fn count_each(
         self: &Arc<Self>,
-        demands: Vec<Demand>,
-        spare: Option<bool>,
-    ) -> Vec<Counted> {
-        let (judge, started) = (Arc::clone(self), Instant::now());
-        let mut counting = Box::pin(async move { judge.count_all(demands, spare, started).await });
+        updates: Vec<CounterUpdate>,
+        stop_increment: Option<bool>,
+    ) -> Vec<UpdateResult> {
+        let (evaluator, started) = (Arc::clone(self), Instant::now());
+        let mut counting = Box::pin(async move { evaluator.count_all(updates, stop_increment, started).await });
         // Most calls need no wait. The others continue in a task of their own, so that their hits count even if Envoy
         // cancels the call.
         let counts = match poll_fn(|context| Poll::Ready(counting.as_mut().poll(context))).await {
@@ -97,7 +97,7 @@ impl Judge {
         let due = counts
             .iter()
             .map(|counted| counted.decision.due)
-            .fold(self.due_by_volume(counts.len() as u64), Due::max);
+            .fold(self.urgency_by_volume(counts.len() as u64), SyncAction::max);
         if let Some(announcement) = self.decider.announce(due) {
             announcement
                 .sent_within(WAITS_MAX.saturating_sub(started.elapsed()))
@@ -106,37 +106,37 @@ impl Judge {
         counts
     }
 
-    fn due_by_volume(&self, descriptors: u64) -> Due {
+    fn urgency_by_volume(&self, descriptors: u64) -> SyncAction {
         let before = self.descriptors_counted.fetch_add(descriptors, Relaxed);
         if before % DESCRIPTORS_PER_WAKE + descriptors >= DESCRIPTORS_PER_WAKE {
-            Due::Wake
+            SyncAction::Wake
         } else {
-            Due::No
+            SyncAction::No
         }
     }
 
     async fn count_all(
         &self,
-        mut demands: Vec<Demand>,
-        spare: Option<bool>,
+        mut updates: Vec<CounterUpdate>,
+        stop_increment: Option<bool>,
         started: Instant,
-    ) -> Vec<Counted> {
-        let charges = demands.iter().map(|demand| demand.charge(Hits::ONE));
+    ) -> Vec<UpdateResult> {
+        let charges = updates.iter().map(|update| update.charge(Hits::ONE));
         self.decider
-            .resync(charges, WaitBudget::brief(PAUSE_WAIT_MAX, LEASE_WAIT_MAX))
+            .resync(charges, WaitBudget::short(PAUSE_WAIT_MAX, LEASE_WAIT_MAX))
             .await;
-        if let Some(is_any_over) = spare {
-            self.spare(&mut demands, is_any_over);
+        if let Some(is_any_over) = stop_increment {
+            self.stop_increments(&mut updates, is_any_over);
         }
-        if let [demand] = *demands {
-            return vec![self.apply(demand, started).await];
+        if let [update] = *updates {
+            return vec![self.apply(update, started).await];
         }
         // All descriptors wait for their leases at the same time.
-        let mut pending: Vec<_> = demands
+        let mut pending: Vec<_> = updates
             .iter()
-            .map(|demand| Box::pin(self.apply(*demand, started)))
+            .map(|update| Box::pin(self.apply(*update, started)))
             .collect();
-        let mut counts: Vec<_> = demands.iter().map(|_| None).collect();
+        let mut counts: Vec<_> = updates.iter().map(|_| None).collect();
         poll_fn(|context| {
             for (applying, counted) in pending
                 .iter_mut()
@@ -158,98 +158,98 @@ impl Judge {
     }
 
     /// Implements `STOP_CACHE_KEY_INCREMENT_WHEN_OVERLIMIT`.
-    fn spare(&self, demands: &mut [Demand], is_any_over: bool) {
-        let would_exceed = |demand: &Demand| {
-            let Counted { decision, .. } = self.check(demand);
+    fn stop_increments(&self, updates: &mut [CounterUpdate], is_any_over: bool) {
+        let would_exceed = |update: &CounterUpdate| {
+            let UpdateResult { decision, .. } = self.check(update);
             let is_full = decision
                 .windows
                 .iter()
-                .any(|state| state.remaining < demand.action.hits());
-            !matches!(demand.action, Action::Refund(_)) && (is_full || decision.outcome != Outcome::Admitted)
+                .any(|state| state.remaining < update.action.hits());
+            !matches!(update.action, CounterAction::Refund(_)) && (is_full || decision.outcome != Outcome::Admitted)
         };
-        let exceeding: Vec<_> = demands.iter().map(would_exceed).collect();
+        let exceeding: Vec<_> = updates.iter().map(would_exceed).collect();
         if is_any_over || exceeding.contains(&true) {
-            let fitting = demands.iter_mut().zip(exceeding).filter(|(_, exceeds)| !exceeds);
-            for (demand, _) in fitting.filter(|(demand, _)| matches!(demand.action, Action::Add(_))) {
-                demand.action = Action::Check;
+            let fitting = updates.iter_mut().zip(exceeding).filter(|(_, exceeds)| !exceeds);
+            for (update, _) in fitting.filter(|(update, _)| matches!(update.action, CounterAction::Add(_))) {
+                update.action = CounterAction::Check;
             }
         }
     }
 
-    async fn apply(&self, demand: Demand, started: Instant) -> Counted {
-        match demand.action {
-            Action::Check => self.check(&demand),
-            Action::Add(hits) => self.add(&demand, hits, started).await,
-            Action::Refund(hits) => {
-                let mut counted = self.adjust(&demand, Adjustment::Refund(hits));
+    async fn apply(&self, update: CounterUpdate, started: Instant) -> UpdateResult {
+        match update.action {
+            CounterAction::Check => self.check(&update),
+            CounterAction::Add(hits) => self.add(&update, hits, started).await,
+            CounterAction::Refund(hits) => {
+                let mut counted = self.adjust(&update, Adjustment::Refund(hits));
                 counted.decision.outcome = Outcome::Admitted;
                 counted
             }
         }
     }
 
-    async fn add(&self, demand: &Demand, hits: u64, started: Instant) -> Counted {
+    async fn add(&self, update: &CounterUpdate, hits: u64, started: Instant) -> UpdateResult {
         let hits = hits.min(HITS_MAX);
         let Some(cost) = u32::try_from(hits).ok().and_then(Hits::try_new) else {
-            return self.adjust(demand, Adjustment::Count(hits));
+            return self.adjust(update, Adjustment::Count(hits));
         };
-        let (limiter, charges) = (self.limiter(), [demand.charge(cost)]);
-        let now = self.state_limit(demand);
+        let (limiter, charges) = (self.limiter(), [update.charge(cost)]);
+        let now = self.set_request_limit(update);
         // The pause check has already run for the whole call.
-        let budget = WaitBudget::brief(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
+        let budget = WaitBudget::short(Duration::ZERO, LEASE_WAIT_MAX.saturating_sub(started.elapsed()));
         let mut decision = self.decider.decide_without_slots(&charges, now, budget).await;
         if decision.outcome == Outcome::Admitted {
             let tightest = decision.windows.iter().min_by_key(|state| state.remaining);
             let count = tightest.map_or(0, |state| state.limit.saturating_sub(state.remaining));
-            return Counted {
-                key: demand.key,
+            return UpdateResult {
+                key: update.key,
                 decision,
                 count,
             };
         }
-        let now = self.state_limit(demand);
-        if !limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
-            self.count_later(*demand, hits, now);
-            return Counted {
+        let now = self.set_request_limit(update);
+        if !limiter.exceeds_counted(update.rule, update.key, hits, now) {
+            self.count_later(*update, hits, now);
+            return UpdateResult {
                 decision,
-                ..self.check(demand)
+                ..self.check(update)
             };
         }
-        let counted = self.adjust(demand, Adjustment::Count(hits));
+        let counted = self.adjust(update, Adjustment::Count(hits));
         decision.due = decision.due.max(counted.decision.due);
         decision.created |= counted.decision.created;
         for (state, after) in decision.windows.iter_mut().zip(&counted.decision.windows) {
             state.remaining = state.remaining.min(after.remaining);
         }
-        Counted { decision, ..counted }
+        UpdateResult { decision, ..counted }
     }
 
     /// Counts hits that were denied at `now` because other calls hold the rest of the limit, after those calls. If their counts
     /// do not arrive, as when a node has failed, the hits are counted after the last pause.
-    fn count_later(&self, demand: Demand, hits: u64, now: UnixMillis) {
+    fn count_later(&self, update: CounterUpdate, hits: u64, now: UnixMillis) {
         let decider = self.decider.clone();
         tokio::spawn(async move {
             let limiter = decider.limiter();
-            for pause in RECOUNT_PAUSES {
+            for pause in RECOUNT_DELAYS_MS {
                 tokio::time::sleep(Duration::from_millis(pause)).await;
-                if limiter.exceeds_counted(demand.rule, demand.key, hits, now) {
+                if limiter.exceeds_counted(update.rule, update.key, hits, now) {
                     break;
                 }
             }
-            let usage = limiter.adjust(demand.rule, demand.key, Adjustment::Count(hits), now);
+            let usage = limiter.adjust(update.rule, update.key, Adjustment::Count(hits), now);
             drop(decider.announce(usage.due));
         });
     }
 
-    fn check(&self, demand: &Demand) -> Counted {
-        self.adjust(demand, Adjustment::Count(0))
+    fn check(&self, update: &CounterUpdate) -> UpdateResult {
+        self.adjust(update, Adjustment::Count(0))
     }
 
     /// Changes the count regardless of the limit. The descriptor is over if the count then exceeds it.
-    fn adjust(&self, demand: &Demand, change: Adjustment) -> Counted {
+    fn adjust(&self, update: &CounterUpdate, change: Adjustment) -> UpdateResult {
         let usage = self
             .limiter()
-            .adjust(demand.rule, demand.key, change, self.state_limit(demand));
+            .adjust(update.rule, update.key, change, self.set_request_limit(update));
         let windows = usage.windows.iter().zip(usage.used.iter().copied()).enumerate();
         let fullest = windows.max_by_key(|(_, (state, used))| i128::from(*used) - i128::from(state.limit));
         let (outcome, count) = match fullest {
@@ -264,23 +264,23 @@ impl Judge {
             created: usage.created,
             ..Decision::default()
         };
-        Counted {
-            key: demand.key,
+        UpdateResult {
+            key: update.key,
             decision,
             count,
         }
     }
 
     /// Tells the limiter which limit applies to `demand` in the current window, and returns the current time.
-    fn state_limit(&self, demand: &Demand) -> UnixMillis {
+    fn set_request_limit(&self, update: &CounterUpdate) -> UnixMillis {
         let now = wall_clock();
         self.limiter()
-            .state_limit(demand.rule, demand.key, demand.limit.map(u64::from), now);
+            .state_limit(update.rule, update.key, update.limit.map(u64::from), now);
         now
     }
 }
 
-impl Demand {
+impl CounterUpdate {
     fn charge(&self, hits: Hits) -> Charge {
         Charge {
             rule: self.rule,

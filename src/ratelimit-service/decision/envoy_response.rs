@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::answer::{ServiceAnswer, Status};
+use super::answer::{ServiceDecision, LimitStatus};
 use crate::protocol::call::{Call, CallDescriptor};
 use crate::protocol::messages::{
     Code, DescriptorStatus, Duration, HeaderValue, RateLimit, RateLimitResponse,
@@ -10,19 +10,19 @@ use crate::protocol::messages::{
 use crate::protocol::unit::Unit;
 
 /// Returns the response. `header_names` adds the limit, remaining hits and reset of the tightest descriptor.
-pub(crate) fn response(answer: &ServiceAnswer, header_names: Option<&[String; 3]>) -> RateLimitResponse {
-    let headers = answer.headers.iter().map(|(name, value)| HeaderValue {
+pub(crate) fn response(decision: &ServiceDecision, header_names: Option<&[String; 3]>) -> RateLimitResponse {
+    let headers = decision.headers.iter().map(|(name, value)| HeaderValue {
         key: name.as_str().to_owned(),
         value: value.to_str().unwrap_or_default().to_owned(),
     });
     let named = header_names.and_then(|names| {
         // Of several exceeded limits, the original reports the last that is not in quota mode.
-        let over = answer
+        let over = decision
             .statuses
             .iter()
             .rfind(|status| status.is_over && !status.in_quota_mode)
             .and_then(|status| status.window);
-        let windows = answer.statuses.iter().filter_map(|status| status.window);
+        let windows = decision.statuses.iter().filter_map(|status| status.window);
         let window = over.or_else(|| windows.min_by_key(|window| window.remaining))?;
         let values = [window.limit, window.remaining, window.reset_seconds];
         Some(names.iter().zip(values))
@@ -32,8 +32,8 @@ pub(crate) fn response(answer: &ServiceAnswer, header_names: Option<&[String; 3]
         value: value.to_string(),
     });
     RateLimitResponse {
-        overall_code: code(answer.is_denied).into(),
-        statuses: answer.statuses.iter().map(descriptor_status).collect(),
+        overall_code: code(decision.is_denied).into(),
+        statuses: decision.statuses.iter().map(descriptor_status).collect(),
         response_headers_to_add: headers.chain(named).collect(),
     }
 }
@@ -42,25 +42,25 @@ fn code(is_over: bool) -> Code {
     if is_over { Code::OverLimit } else { Code::Ok }
 }
 
-fn descriptor_status(status: &Status) -> DescriptorStatus {
+fn descriptor_status(status: &LimitStatus) -> DescriptorStatus {
     let unlimited = if status.is_unlimited { u32::MAX } else { 0 };
     DescriptorStatus {
         code: code(status.is_over).into(),
         current_limit: status.window.map(|window| RateLimit {
-            requests_per_unit: saturated(window.limit),
-            unit: Unit::of(window.period).map_or(0, Unit::number),
+            requests_per_unit: saturating_u32(window.limit),
+            unit: Unit::from_period(window.period).map_or(0, Unit::number),
             name: status.name.clone(),
         }),
         limit_remaining: status
             .window
-            .map_or(unlimited, |window| saturated(window.remaining)),
+            .map_or(unlimited, |window| saturating_u32(window.remaining)),
         duration_until_reset: status.window.map(|window| Duration {
             seconds: i64::try_from(window.reset_seconds).unwrap_or(i64::MAX),
         }),
     }
 }
 
-fn saturated(count: u64) -> u32 {
+fn saturating_u32(count: u64) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }
 
@@ -71,9 +71,9 @@ pub(crate) fn metadata<'m>(
 ) -> Map<String, Value> {
     let mut merged = Map::new();
     passed.for_each(|metadata| merge(&mut merged, metadata));
-    let descriptors = call.descriptors.iter().map(describe).collect();
+    let descriptors = call.descriptors.iter().map(descriptor_metadata).collect();
     let hits = (call.hits_addend > 0).then(|| call.hits_addend.into());
-    present([
+    present_fields([
         ("domain", Some(call.domain.as_str().into())),
         ("descriptors", Some(descriptors)),
         ("hitsAddend", hits),
@@ -81,20 +81,20 @@ pub(crate) fn metadata<'m>(
     ])
 }
 
-fn describe(descriptor: &CallDescriptor) -> Value {
+fn descriptor_metadata(descriptor: &CallDescriptor) -> Value {
     let limit = descriptor.limit.map(|limit| {
         let unit = Unit::from_number(limit.unit).map_or("UNKNOWN", Unit::name);
         format!("requests_per_unit:{} unit:{unit}", limit.requests_per_unit).into()
     });
     let entry = |(key, value): &(String, String)| format!("{key}={value}");
-    Value::Object(present([
+    Value::Object(present_fields([
         ("entries", Some(descriptor.entries.iter().map(entry).collect())),
         ("limit", limit),
         ("hitsAddend", descriptor.hits_addend.map(Value::from)),
     ]))
 }
 
-fn present<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
+fn present_fields<const N: usize>(fields: [(&str, Option<Value>); N]) -> Map<String, Value> {
     fields
         .into_iter()
         .filter_map(|(name, value)| Some((name.to_owned(), value?)))

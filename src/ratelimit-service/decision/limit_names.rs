@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 
 use weir_core::UnixMillis;
 
-use crate::validation::{NAMES_MAX, Unanswerable};
+use crate::validation::{NAMES_MAX, RequestError};
 
 /// The end of the last window of each name.
 #[derive(Default)]
@@ -18,7 +18,7 @@ impl LimitNames {
     ///
     /// # Errors
     /// It is new, and too many others are in use.
-    pub(crate) fn admit(&self, name: &str, until: UnixMillis, now: UnixMillis) -> Result<(), Unanswerable> {
+    pub(crate) fn register(&self, name: &str, until: UnixMillis, now: UnixMillis) -> Result<(), RequestError> {
         let mut names = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = names.get_mut(name) {
             *known = until.max(*known);
@@ -26,7 +26,7 @@ impl LimitNames {
         }
         names.retain(|_, until| now < *until);
         if names.len() >= NAMES_MAX {
-            return Err(Unanswerable::TooManyNames);
+            return Err(RequestError::TooManyNames);
         }
         names.insert(name.to_owned(), until);
         Ok(())
@@ -40,13 +40,13 @@ mod tests {
     #[test]
     fn a_new_name_waits_for_the_window_of_another_to_end() {
         let names = LimitNames::default();
-        let admit = |name: usize, until, now| {
+        let register = |name: usize, until, now| {
             names
-                .admit(&name.to_string(), UnixMillis(until), UnixMillis(now))
+                .register(&name.to_string(), UnixMillis(until), UnixMillis(now))
                 .is_ok()
         };
-        assert!((0..NAMES_MAX).all(|name| admit(name, 10 + name as u64, 0)));
-        assert!(!admit(NAMES_MAX, 20, 9) && admit(1, 5_000, 9));
-        assert!(admit(NAMES_MAX, 20, 11) && !admit(NAMES_MAX + 1, 20, 11));
+        assert!((0..NAMES_MAX).all(|name| register(name, 10 + name as u64, 0)));
+        assert!(!register(NAMES_MAX, 20, 9) && register(1, 5_000, 9));
+        assert!(register(NAMES_MAX, 20, 11) && !register(NAMES_MAX + 1, 20, 11));
     }
 }

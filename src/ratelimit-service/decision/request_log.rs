@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use http::{HeaderMap, Response};
 use weir_telemetry::log::{debug, debug_enabled, truncated};
 
-use super::answer::{ServiceAnswer, Status};
+use super::answer::{ServiceDecision, LimitStatus};
 use crate::descriptors::tree::Entry;
 
 const TARGET: &str = "weir::request::ratelimit";
@@ -32,20 +32,20 @@ impl RequestLog {
 
     /// Logs the decision for each of `descriptors`. A check of a rule has neither those nor a `domain`.
     #[inline]
-    pub(crate) fn decided<'e>(
+    pub(crate) fn log_result<'e>(
         &self,
-        answer: &ServiceAnswer,
+        decision: &ServiceDecision,
         domain: Option<&str>,
         mut descriptors: impl Iterator<Item = &'e [Entry]>,
     ) {
         if let Some(id) = &self.id {
-            log_decision(id, answer, domain, &mut descriptors);
+            log_decision(id, decision, domain, &mut descriptors);
         }
     }
 
     /// Logs the final status, also of a request that was rejected before any decision.
     #[inline]
-    pub(crate) fn finished<B>(&self, response: &Response<B>) {
+    pub(crate) fn log_response<B>(&self, response: &Response<B>) {
         if let Some(id) = &self.id {
             log_status(id, response.status().as_u16(), response.headers());
         }
@@ -65,11 +65,11 @@ fn request_id(headers: &HeaderMap) -> Arc<str> {
 #[cold]
 fn log_decision(
     request_id: &str,
-    answer: &ServiceAnswer,
+    decision: &ServiceDecision,
     domain: Option<&str>,
     descriptors: &mut dyn Iterator<Item = &[Entry]>,
 ) {
-    for (descriptor, status) in answer.statuses.iter().enumerate() {
+    for (descriptor, status) in decision.statuses.iter().enumerate() {
         let keys = descriptors.next().map(|entries| {
             let keys: Vec<_> = entries.iter().map(|(key, _)| truncated(key)).collect();
             keys.join(",")
@@ -81,8 +81,8 @@ fn log_decision(
             descriptor,
             keys = keys.as_deref().map(truncated),
             rule = [&status.rule, &status.name].into_iter().find(|name| !name.is_empty()),
-            outcome = outcome(answer, status),
-            reason = status.is_over.then_some(answer.reason),
+            outcome = outcome(decision, status),
+            reason = status.is_over.then_some(decision.reason),
             window = status.window.map(|window| window.label()),
             limit = status.window.map(|window| window.limit),
             remaining = status.window.map(|window| window.remaining),
@@ -92,12 +92,12 @@ fn log_decision(
     }
 }
 
-fn outcome(answer: &ServiceAnswer, status: &Status) -> &'static str {
+fn outcome(decision: &ServiceDecision, status: &LimitStatus) -> &'static str {
     match status.window {
         _ if status.is_over => "denied",
         None if status.is_unlimited => "unlimited",
         None => "no-limit",
-        Some(_) if answer.is_denied && answer.is_atomic => "not-counted",
+        Some(_) if decision.is_denied && decision.is_atomic => "not-counted",
         Some(_) => "admitted",
     }
 }

@@ -8,24 +8,24 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 use http::HeaderName;
-use weir_config::{Barred, Candidate, Config, Lacking, RuleDefinition, RuleMatch, Selector, select};
+use weir_config::{DenyReason, SelectableRule, Config, OnMissingKey, RuleDefinition, RuleMatch, RuleSelector, select};
 use weir_core::decide::{Networks, Rules};
-use weir_core::{CountBy, IpPrefixes, Missing, RequestHits, Rule, RuleScope, Who};
+use weir_core::{CountBy, IpPrefixes, MissingPolicy, RequestHits, Rule, RuleScope, Selector};
 
 /// The facts of a check. `None` is unknown, and an empty value is absent.
 #[derive(Default)]
-pub(crate) struct Facts<'c> {
+pub(crate) struct CheckAttributes<'c> {
     pub(crate) address: Option<IpAddr>,
     pub(crate) consumer: Option<&'c str>,
     pub(crate) header: Option<(&'c HeaderName, &'c [u8])>,
     pub(crate) path: Option<&'c str>,
     /// Receives a list that could not be evaluated, and the fact that it needs.
-    pub(crate) unknown: Cell<Option<(&'static str, &'static str)>>,
+    pub(crate) unresolved: Cell<Option<(&'static str, &'static str)>>,
 }
 
 /// The lists of all rules, compiled so that a check takes the same time however long they are.
-pub(crate) struct Selection {
-    everywhere: Tier,
+pub(crate) struct RuleMatcher {
+    global: Tier,
     unconditional: Tier,
     /// The tiers of each rule precede it, and rules with the same `one_of` are adjacent.
     tiers: Vec<Tier>,
@@ -35,11 +35,11 @@ pub(crate) struct Selection {
 }
 
 /// The reason for a rejection, with the tier unless it is `limits.deny`.
-type Rejection<'t> = (Barred, Option<&'t Tier>);
+type Rejection<'t> = (DenyReason, Option<&'t Tier>);
 
 /// The rules and tiers of which at most one counts a check.
 #[derive(Clone, Copy)]
-pub(crate) struct Alternatives<'s> {
+pub(crate) struct TierSet<'s> {
     /// The one that the caller names.
     named: &'s Tier,
     /// All of them, by precedence.
@@ -48,7 +48,7 @@ pub(crate) struct Alternatives<'s> {
 
 /// A rule or one of its tiers.
 pub(crate) struct Tier {
-    pub(crate) place: usize,
+    pub(crate) rule_index: usize,
     /// Whether its cost depends on the request or the response.
     pub(crate) has_variable_cost: bool,
     is_shadow: bool,
@@ -56,22 +56,22 @@ pub(crate) struct Tier {
     family: String,
     scope: RuleScope,
     /// The settings that turn the key of a check into a counter key.
-    counting: (CountBy, Missing, IpPrefixes),
+    key_settings: (CountBy, MissingPolicy, IpPrefixes),
     /// The `for` of the rule, and that of the tier.
-    audience: List,
-    own: List,
-    exempt: List,
-    deny: List,
+    rule_for: SelectorList,
+    tier_for: SelectorList,
+    exempt: SelectorList,
+    deny: SelectorList,
 }
 
-struct List {
+struct SelectorList {
     key: &'static str,
     networks: Option<Networks>,
-    values: Vec<(Fact, HashSet<Vec<u8>>)>,
+    values: Vec<(Attribute, HashSet<Vec<u8>>)>,
 }
 
 #[derive(PartialEq, Eq, Hash)]
-enum Fact {
+enum Attribute {
     Consumer,
     Group,
     Header(HeaderName),
@@ -80,37 +80,37 @@ enum Fact {
     Other(&'static str),
 }
 
-impl Selection {
+impl RuleMatcher {
     /// The limiter already has the `rules` of `config`.
     pub(crate) fn new(config: &Config, rules: &Rules) -> Self {
-        let places: HashMap<_, _> = rules.iter().map(|(place, rule)| (&rule.name, place)).collect();
+        let indices: HashMap<_, _> = rules.iter().map(|(rule_index, rule)| (&rule.name, rule_index)).collect();
         let mut known: Vec<(&RuleDefinition, usize)> = (config.limits.rules.iter())
             .filter(|rule| rule.count_by != CountBy::Descriptor)
-            .filter_map(|rule| Some((rule, *places.get(&rule.name)?)))
+            .filter_map(|rule| Some((rule, *indices.get(&rule.name)?)))
             .collect();
         known.sort_by_key(|(rule, _)| rule.one_of.clone());
         let prefixes = config.limits.ip_prefixes;
         let (mut tiers, mut by_name) = (Vec::new(), HashMap::new());
         for set in known.chunk_by(|(a, _), (b, _)| a.set() == b.set()) {
-            let whole = tiers.len()..tiers.len() + set.len();
-            for (rule, place) in set {
+            let range = tiers.len()..tiers.len() + set.len();
+            for (rule, rule_index) in set {
                 let at = tiers.len();
-                tiers.push(Tier::new(rule, *place, prefixes, ["exempt", "deny"]));
+                tiers.push(Tier::new(rule, *rule_index, prefixes, ["exempt", "deny"]));
                 let alternatives = match rule.overrides {
                     Some(_) => at..tiers.len(),
-                    None => whole.clone(),
+                    None => range.clone(),
                 };
                 by_name.insert(rule.name.clone(), (at, alternatives));
             }
         }
-        let everywhere = Rule {
+        let global = Rule {
             exempt: config.limits.exempt.clone(),
             deny: config.limits.deny.clone(),
             ..Rule::new("", [])
         };
         let members = config.consumers.iter().filter(|it| !it.groups.is_empty());
         Self {
-            everywhere: Tier::new(&everywhere.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
+            global: Tier::new(&global.into(), 0, prefixes, ["limits.exempt", "limits.deny"]),
             unconditional: Tier::new(&Rule::new("", []).into(), 0, prefixes, [""; 2]),
             tiers,
             by_name,
@@ -119,17 +119,17 @@ impl Selection {
     }
 
     /// Returns the rule called `name` with its tiers and its `one_of` group, or only the tier of that name.
-    pub(crate) fn tiers(&self, name: &str) -> Option<Alternatives<'_>> {
+    pub(crate) fn tiers(&self, name: &str) -> Option<TierSet<'_>> {
         let (at, all) = self.by_name.get(name)?;
-        Some(Alternatives {
+        Some(TierSet {
             named: self.tiers.get(*at)?,
             all: self.tiers.get(all.clone())?,
         })
     }
 
     /// Returns one tier without lists of its own, for a limit that comes with a check.
-    pub(crate) fn unconditional(&self) -> Alternatives<'_> {
-        Alternatives {
+    pub(crate) fn unconditional(&self) -> TierSet<'_> {
+        TierSet {
             named: &self.unconditional,
             all: std::slice::from_ref(&self.unconditional),
         }
@@ -141,23 +141,23 @@ impl Selection {
     /// As [`select`].
     pub(crate) fn select<'t, K: Copy>(
         &self,
-        tiers: Alternatives<'t>,
-        facts: &Facts<'_>,
-        key: Result<K, Lacking>,
+        tiers: TierSet<'t>,
+        attrs: &CheckAttributes<'_>,
+        key: Result<K, OnMissingKey>,
     ) -> Result<Option<(&'t Tier, Option<K>)>, Rejection<'t>> {
         let (named, tiers) = (tiers.named, tiers.all);
         let lists = |tier: &Tier| {
             // A tier that the caller names needs no other evidence.
-            let own = (tiers.len() > 1).then_some((&tier.own, false));
-            let only = [(&tier.audience, tier.family == named.family)]
+            let tier_for = (tiers.len() > 1).then_some((&tier.tier_for, false));
+            let only = [(&tier.rule_for, tier.family == named.family)]
                 .into_iter()
-                .chain(own);
+                .chain(tier_for);
             let only = only.filter(|(list, _)| list.networks.is_some() || !list.values.is_empty());
-            RuleMatch::of(
+            RuleMatch::evaluate(
                 only,
                 (&tier.exempt, false),
                 (&tier.deny, false),
-                |(list, if_unknown)| self.has(list, facts).or(Some(if_unknown)),
+                |(list, if_unknown)| self.is_match(list, attrs).or(Some(if_unknown)),
             )
         };
         let matches = |tier: &Tier| {
@@ -166,8 +166,8 @@ impl Selection {
                 return RuleMatch::Unselected;
             }
             match lists(tier) {
-                RuleMatch::Applies if tier.counting != named.counting => {
-                    facts.unknown.set(Some(("one_of", "the key of the other rule")));
+                RuleMatch::Applies if tier.key_settings != named.key_settings => {
+                    attrs.unresolved.set(Some(("one_of", "the key of the other rule")));
                     RuleMatch::Unselected
                 }
                 found => found,
@@ -175,7 +175,7 @@ impl Selection {
         };
         let mut selected = None;
         select(
-            lists(&self.everywhere),
+            lists(&self.global),
             tiers,
             matches,
             |_| key,
@@ -185,29 +185,29 @@ impl Selection {
     }
 
     /// Returns whether `list` selects the check; `None` if that depends on an unknown fact.
-    fn has(&self, list: &List, facts: &Facts<'_>) -> Option<bool> {
+    fn is_match(&self, list: &SelectorList, attrs: &CheckAttributes<'_>) -> Option<bool> {
         let by_address = |networks: &Networks| {
-            facts
+            attrs
                 .address
                 .map(|it| networks.contains(it.to_canonical()))
                 .ok_or("`ip`")
         };
-        let by_value = |(fact, values): &(Fact, HashSet<Vec<u8>>)| {
+        let by_value = |(attribute, values): &(Attribute, HashSet<Vec<u8>>)| {
             let has = |text: &str| values.contains(text.as_bytes());
-            match fact {
-                Fact::Consumer => facts.consumer.map(has).ok_or("`consumer`"),
-                Fact::Group => {
-                    let groups = self.groups.get(facts.consumer.ok_or("`consumer`")?);
+            match attribute {
+                Attribute::Consumer => attrs.consumer.map(has).ok_or("`consumer`"),
+                Attribute::Group => {
+                    let groups = self.groups.get(attrs.consumer.ok_or("`consumer`")?);
                     Ok(groups.into_iter().flatten().any(|group| has(group)))
                 }
-                Fact::Header(name) => {
-                    let header = facts.header.filter(|(known, _)| *known == name);
+                Attribute::Header(name) => {
+                    let header = attrs.header.filter(|(known, _)| *known == name);
                     header
                         .map(|(_, value)| values.contains(value))
                         .ok_or("a request header")
                 }
-                Fact::Path => facts.path.map(has).ok_or("the path"),
-                Fact::Other(name) => Err(*name),
+                Attribute::Path => attrs.path.map(has).ok_or("the path"),
+                Attribute::Other(name) => Err(*name),
             }
         };
         let mut unknown = None;
@@ -222,8 +222,8 @@ impl Selection {
             }
             unknown = unknown.max(found.err());
         }
-        let Some(fact) = unknown else { return Some(false) };
-        facts.unknown.set(Some((list.key, fact)));
+        let Some(attribute) = unknown else { return Some(false) };
+        attrs.unresolved.set(Some((list.key, attribute)));
         None
     }
 }
@@ -240,30 +240,30 @@ fn covers(outer: &RuleScope, inner: &RuleScope) -> bool {
 impl Tier {
     fn new(
         rule: &RuleDefinition,
-        place: usize,
+        rule_index: usize,
         prefixes: IpPrefixes,
         [exempt, deny]: [&'static str; 2],
     ) -> Self {
-        let (audience, own) = match rule.overrides {
+        let (rule_for, tier_for) = match rule.overrides {
             Some(_) => (&*rule.within, &*rule.only),
             None => (&*rule.only, &[][..]),
         };
         Self {
-            place,
+            rule_index,
             has_variable_cost: rule.options.hits != RequestHits::default() || !rule.hits_by_route.is_empty(),
             is_shadow: rule.options.shadow,
             family: rule.overrides.as_ref().unwrap_or(&rule.name).clone(),
             scope: rule.scope.clone(),
-            counting: (rule.count_by.clone(), rule.missing, rule.prefixes(prefixes)),
-            audience: List::new("for", audience),
-            own: List::new("overrides", own),
-            exempt: List::new(exempt, &rule.exempt),
-            deny: List::new(deny, &rule.deny),
+            key_settings: (rule.count_by.clone(), rule.missing, rule.prefixes(prefixes)),
+            rule_for: SelectorList::new("for", rule_for),
+            tier_for: SelectorList::new("overrides", tier_for),
+            exempt: SelectorList::new(exempt, &rule.exempt),
+            deny: SelectorList::new(deny, &rule.deny),
         }
     }
 }
 
-impl Candidate for Tier {
+impl SelectableRule for Tier {
     fn is_shadow(&self) -> bool {
         self.is_shadow
     }
@@ -273,24 +273,24 @@ impl Candidate for Tier {
     }
 }
 
-impl List {
-    fn new(key: &'static str, selectors: &[Selector]) -> Self {
+impl SelectorList {
+    fn new(key: &'static str, selectors: &[RuleSelector]) -> Self {
         let (mut networks, mut values) = (Vec::new(), HashMap::<_, HashSet<_>>::new());
         for selector in selectors {
-            let (fact, value) = match selector {
-                Selector::Who(who @ (Who::Network(_) | Who::Private)) => {
-                    networks.extend(who.networks());
+            let (attribute, value) = match selector {
+                RuleSelector::Basic(basic @ (Selector::Network(_) | Selector::Private)) => {
+                    networks.extend(basic.networks());
                     continue;
                 }
-                Selector::Who(Who::Consumer(name)) => (Fact::Consumer, name),
-                Selector::Who(Who::Group(name)) => (Fact::Group, name),
-                Selector::Who(Who::Header(name, value)) => (Fact::Header(name.clone()), value),
-                Selector::Who(Who::Path(path)) => (Fact::Path, path),
-                Selector::Claim { value, .. } => (Fact::Other("a claim"), value),
-                Selector::ClientCert(name) => (Fact::Other("a client certificate"), name),
-                Selector::Model(name) => (Fact::Other("the model"), name),
+                RuleSelector::Basic(Selector::Consumer(name)) => (Attribute::Consumer, name),
+                RuleSelector::Basic(Selector::Group(name)) => (Attribute::Group, name),
+                RuleSelector::Basic(Selector::Header(name, value)) => (Attribute::Header(name.clone()), value),
+                RuleSelector::Basic(Selector::Path(path)) => (Attribute::Path, path),
+                RuleSelector::Claim { value, .. } => (Attribute::Other("a claim"), value),
+                RuleSelector::ClientCert(name) => (Attribute::Other("a client certificate"), name),
+                RuleSelector::Model(name) => (Attribute::Other("the model"), name),
             };
-            values.entry(fact).or_default().insert(value.clone().into_bytes());
+            values.entry(attribute).or_default().insert(value.clone().into_bytes());
         }
         Self {
             key,

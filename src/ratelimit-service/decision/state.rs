@@ -9,28 +9,28 @@ use weir_config::Config;
 use weir_config::request::path::EscapedSlashes;
 use weir_core::decide::{Decision, HeaderNames, Limiter, Outcome, Rules, headers};
 use weir_core::{HeaderSettings, IdentityHasher, IpPrefixes, Period, SyncMode};
-use weir_node::admission::OnDue;
+use weir_node::admission::GossipWaker;
 use weir_node::{Decider, RuleCounters};
 
 use super::limit_names::LimitNames;
-use super::rule_selection::Selection;
-use crate::descriptors::matcher::Descriptors;
+use super::rule_selection::RuleMatcher;
+use crate::descriptors::matcher::DescriptorMatcher;
 use crate::descriptors::tree::Tree;
-use crate::envoy_stats::Stats;
+use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
 use crate::protocol::unit::Unit;
-use crate::validation::Unanswerable;
+use crate::validation::RequestError;
 
 /// The shard of the decision counters. The threads of the service share one, like its other metrics.
 pub(crate) const SHARD: usize = 0;
 
 /// The rules and settings of one configuration generation.
-pub(crate) struct Edition {
+pub(crate) struct ActiveConfig {
     /// `None` until `weir ratelimit` has a valid configuration.
-    descriptors: Option<Descriptors>,
+    descriptors: Option<DescriptorMatcher>,
     pub(super) rules: Rules,
     pub(crate) counters: RuleCounters,
-    pub(crate) selection: Selection,
+    pub(crate) selection: RuleMatcher,
     /// See [`Config::lists_ignored_by_descriptors`].
     ignored_list: Option<&'static str>,
     request_rules: Vec<(Period, usize)>,
@@ -40,7 +40,7 @@ pub(crate) struct Edition {
     pub(crate) slashes: EscapedSlashes,
 }
 
-impl Edition {
+impl ActiveConfig {
     /// The limiter already has the rules of `config`.
     fn new(config: &Config, decider: &Decider, standalone: Option<&StandaloneInputs>) -> Self {
         let limiter = decider.limiter();
@@ -52,12 +52,12 @@ impl Edition {
         let hidden = rules
             .iter()
             .filter(|(_, rule)| rule.name.starts_with(Config::REQUEST_LIMIT_PREFIX));
-        let request_rules = hidden.filter_map(|(place, rule)| Some((rule.windows.first()?.period, place)));
+        let request_rules = hidden.filter_map(|(rule_index, rule)| Some((rule.windows.first()?.period, rule_index)));
         Self {
             request_rules: request_rules.collect(),
-            selection: Selection::new(config, &rules),
+            selection: RuleMatcher::new(config, &rules),
             ignored_list: config.lists_ignored_by_descriptors().next(),
-            descriptors: tree.map(|tree| Descriptors::new(tree, &rules)),
+            descriptors: tree.map(|tree| DescriptorMatcher::new(tree, &rules)),
             rules,
             counters: decider.rule_counters(),
             header_names: limiter.header_names(),
@@ -67,30 +67,30 @@ impl Edition {
         }
     }
 
-    pub(crate) fn descriptors(&self) -> Result<&Descriptors, Unanswerable> {
-        self.descriptors.as_ref().ok_or(Unanswerable::NoConfiguration)
+    pub(crate) fn descriptors(&self) -> Result<&DescriptorMatcher, RequestError> {
+        self.descriptors.as_ref().ok_or(RequestError::NoConfiguration)
     }
 
     /// Returns whether the rule at `place` can enforce a limit per `unit` that comes with a request.
-    pub(crate) fn takes_limit(&self, place: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
-        self.rules.get(place).is_some_and(|rule| {
+    pub(crate) fn accepts_limit(&self, rule_index: usize, unit: Unit, cluster_mode: SyncMode) -> bool {
+        self.rules.get(rule_index).is_some_and(|rule| {
             rule.mode.unwrap_or(cluster_mode) != SyncMode::Bounded
-                && matches!(*rule.windows, [window] if Unit::of(window.period) == Some(unit))
+                && matches!(*rule.windows, [window] if Unit::from_period(window.period) == Some(unit))
         })
     }
 
     /// Returns the place of the hidden rule for other limits per `period` that come with a request.
     pub(crate) fn request_rule(&self, period: Period) -> Option<usize> {
         let found = self.request_rules.iter().find(|(known, _)| *known == period);
-        found.map(|(_, place)| *place)
+        found.map(|(_, rule_index)| *rule_index)
     }
 }
 
 /// Decides the calls of all APIs.
-pub(crate) struct Judge {
+pub(crate) struct Evaluator {
     pub(super) decider: Decider,
     pub(super) hasher: IdentityHasher,
-    pub(super) edition: ArcSwap<Edition>,
+    pub(super) config: ArcSwap<ActiveConfig>,
     pub(crate) metrics: Arc<RatelimitMetrics>,
     /// Of all of Envoy's calls.
     pub(super) descriptors_counted: AtomicU64,
@@ -99,10 +99,10 @@ pub(crate) struct Judge {
     pub(super) standalone: Option<StandaloneInputs>,
 }
 
-impl Judge {
+impl Evaluator {
     pub(crate) fn new(
         limiter: Arc<Limiter>,
-        on_due: OnDue,
+        on_due: GossipWaker,
         config: &Config,
         standalone: Option<StandaloneInputs>,
     ) -> Self {
@@ -111,8 +111,8 @@ impl Judge {
             .map_or_else(Arc::default, |standalone| Arc::clone(&standalone.metrics));
 
         let decider = Decider::new(config, limiter, on_due, Arc::clone(metrics.decisions()));
-        let judge = Self {
-            edition: ArcSwap::from_pointee(Edition::new(config, &decider, standalone.as_ref())),
+        let evaluator = Self {
+            config: ArcSwap::from_pointee(ActiveConfig::new(config, &decider, standalone.as_ref())),
             metrics,
             descriptors_counted: AtomicU64::new(0),
             limit_names: LimitNames::default(),
@@ -120,15 +120,15 @@ impl Judge {
             decider,
             standalone,
         };
-        judge.report_envoy_use(config);
-        judge
+        evaluator.report_envoy_use(config);
+        evaluator
     }
 
     /// Applies `config`. The limiter has its rules already.
-    pub(crate) fn follow(&self, config: &Config) {
+    pub(crate) fn reload(&self, config: &Config) {
         self.report_envoy_use(config);
-        let edition = Edition::new(config, &self.decider, self.standalone.as_ref());
-        self.edition.store(Arc::new(edition));
+        let active = ActiveConfig::new(config, &self.decider, self.standalone.as_ref());
+        self.config.store(Arc::new(active));
     }
 
     /// Records in the metrics whether any limit of `config` can apply to Envoy's calls.
@@ -137,12 +137,12 @@ impl Judge {
         self.metrics.set_serves_envoy(serves_envoy);
     }
 
-    pub(crate) fn edition(&self) -> Arc<Edition> {
-        self.edition.load_full()
+    pub(crate) fn config(&self) -> Arc<ActiveConfig> {
+        self.config.load_full()
     }
 
     pub(crate) fn tree(&self) -> Option<Arc<Tree>> {
-        Some(Arc::clone(&self.edition.load().descriptors.as_ref()?.tree))
+        Some(Arc::clone(&self.config.load().descriptors.as_ref()?.tree))
     }
 
     pub(crate) fn limiter(&self) -> &Arc<Limiter> {
@@ -150,22 +150,22 @@ impl Judge {
     }
 
     /// Reports a call with descriptors if the configuration has a list that cannot apply to it.
-    pub(crate) fn report_ignored_list(&self, edition: &Edition) {
-        if let Some(list) = edition.ignored_list {
+    pub(crate) fn report_ignored_list(&self, active: &ActiveConfig) {
+        if let Some(list) = active.ignored_list {
             self.metrics.incomplete(|| format!("`{list}` to descriptors"));
         }
     }
 }
 
-impl Edition {
+impl ActiveConfig {
     /// Returns the rate limit headers of all enforced limits.
-    pub(crate) fn headers(&self, mut decision: Decision, glance: Decision) -> HeaderMap {
+    pub(crate) fn headers(&self, mut decision: Decision, peeked: Decision) -> HeaderMap {
         let mut map = HeaderMap::new();
-        if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, glance.outcome) {
+        if let (Outcome::Admitted, Outcome::Denied { window }) = (decision.outcome, peeked.outcome) {
             let window = decision.windows.len() + window;
             decision.outcome = Outcome::Denied { window };
         }
-        decision.windows.extend(glance.windows);
+        decision.windows.extend(peeked.windows);
         headers::apply(&decision, &self.header_names, self.header_settings, &mut map);
         map
     }
@@ -173,7 +173,7 @@ impl Edition {
 
 /// The variables that change responses. The default is the behavior of `weir run`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Behavior {
+pub(crate) struct ResponseOptions {
     pub(crate) shadow_mode: bool,
     pub(crate) quota_mode: bool,
     pub(crate) dynamic_metadata: bool,
@@ -185,9 +185,9 @@ pub(crate) struct Behavior {
 
 /// The parts of `weir ratelimit` that decisions use.
 pub(crate) struct StandaloneInputs {
-    pub(crate) behavior: Behavior,
+    pub(crate) behavior: ResponseOptions,
     pub(crate) metrics: Arc<RatelimitMetrics>,
-    pub(crate) stats: Arc<Stats>,
+    pub(crate) stats: Arc<EnvoyStats>,
     /// The latest valid configuration.
     pub(crate) tree: Arc<ArcSwapOption<Tree>>,
 }

@@ -6,28 +6,28 @@ use std::sync::Arc;
 use weir_core::decide::Rules;
 use weir_core::{CountBy, Period};
 
-use super::tree::{Amount, Entry, NodeId, Policy, Tree};
+use super::tree::{ConfiguredLimit, Entry, NodeId, LimitPolicy, Tree};
 
 /// The descriptors of all domains.
 #[derive(Debug)]
-pub(crate) struct Descriptors {
+pub(crate) struct DescriptorMatcher {
     pub(crate) tree: Arc<Tree>,
     /// The place in the limiter of each rule of the tree.
-    places: Vec<Option<usize>>,
+    rule_indices: Vec<Option<usize>>,
 }
 
 /// The configured descriptor that applies to one of a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Match<'t> {
     pub(crate) node: NodeId,
-    pub(crate) policy: &'t Policy,
-    pub(crate) limit: KnownLimit,
+    pub(crate) policy: &'t LimitPolicy,
+    pub(crate) limit: ResolvedLimit,
 }
 
 /// What is known of a descriptor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KnownDescriptor {
-    pub(crate) limit: KnownLimit,
+pub(crate) struct MatchedLimit {
+    pub(crate) limit: ResolvedLimit,
     /// What callers are told that it is called.
     pub(crate) name: String,
     /// It denies nobody.
@@ -35,28 +35,28 @@ pub(crate) struct KnownDescriptor {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KnownLimit {
+pub(crate) enum ResolvedLimit {
     Unlimited,
     /// Nothing is admitted.
-    Nothing(Period),
+    Zero(Period),
     /// The place of a rule.
     Rule(usize),
 }
 
-impl Descriptors {
+impl DescriptorMatcher {
     /// Binds `tree`, whose rules are among the active ones.
     pub(crate) fn new(tree: Arc<Tree>, rules: &Rules) -> Self {
         let counting = rules
             .iter()
             .filter(|(_, rule)| rule.count_by == CountBy::Descriptor);
-        let places: HashMap<_, _> = counting
-            .map(|(place, rule)| (rule.name.as_str(), place))
+        let rule_indices: HashMap<_, _> = counting
+            .map(|(index, rule)| (rule.name.as_str(), index))
             .collect();
         Self {
-            places: tree
+            rule_indices: tree
                 .rules()
                 .iter()
-                .map(|rule| places.get(rule.name.as_str()).copied())
+                .map(|rule| rule_indices.get(rule.name.as_str()).copied())
                 .collect(),
             tree,
         }
@@ -65,18 +65,18 @@ impl Descriptors {
     /// Returns the limit of a descriptor; `None` if it has none.
     pub(crate) fn find(&self, domain: Option<NodeId>, entries: &[Entry]) -> Option<Match<'_>> {
         let (node, policy) = self.tree.find(domain?, entries)?;
-        let limit = match policy.amount {
-            Amount::Unlimited => KnownLimit::Unlimited,
-            Amount::Zero(period) => KnownLimit::Nothing(period),
-            Amount::Rule(index) => KnownLimit::Rule((*self.places.get(index)?)?),
+        let limit = match policy.limit {
+            ConfiguredLimit::Unlimited => ResolvedLimit::Unlimited,
+            ConfiguredLimit::Zero(period) => ResolvedLimit::Zero(period),
+            ConfiguredLimit::Rule(index) => ResolvedLimit::Rule((*self.rule_indices.get(index)?)?),
         };
         Some(Match { node, policy, limit })
     }
 }
 
 impl Match<'_> {
-    pub(crate) fn known(&self) -> KnownDescriptor {
-        KnownDescriptor {
+    pub(crate) fn to_limit(&self) -> MatchedLimit {
+        MatchedLimit {
             limit: self.limit,
             name: self.policy.name.clone(),
             shadow: self.policy.shadow_mode,
@@ -92,6 +92,6 @@ pub(crate) fn drop_replaced(matches: &mut [Option<Match<'_>>]) {
         .flat_map(|found| &found.policy.replaces)
         .collect();
     for found in matches.iter_mut().filter(|_| !replaced.is_empty()) {
-        found.take_if(|found| found.limit != KnownLimit::Unlimited && replaced.contains(&found.policy.name));
+        found.take_if(|found| found.limit != ResolvedLimit::Unlimited && replaced.contains(&found.policy.name));
     }
 }

@@ -37,13 +37,13 @@ pub(crate) struct Descriptor {
     pub(crate) value: Option<String>,
     pub(crate) share_threshold: bool,
     pub(crate) value_to_metric: bool,
-    pub(crate) policy: Option<Policy>,
+    pub(crate) policy: Option<LimitPolicy>,
 }
 
 /// The limit of a descriptor and its options.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Policy {
-    pub(crate) amount: Amount,
+pub(crate) struct LimitPolicy {
+    pub(crate) limit: ConfiguredLimit,
     /// The name that callers see, and that `replaces` refers to.
     pub(crate) name: String,
     pub(crate) replaces: Vec<String>,
@@ -54,7 +54,7 @@ pub(crate) struct Policy {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Amount {
+pub(crate) enum ConfiguredLimit {
     #[default]
     Unlimited,
     /// Zero requests per period.
@@ -69,13 +69,13 @@ struct Node {
     descriptor: Descriptor,
     /// This descriptor or one above it has `share_threshold`.
     is_shared: bool,
-    children: HashMap<String, Values>,
+    children: HashMap<String, ValueIndex>,
     patterns: Vec<(Wildcard, NodeId)>,
 }
 
 /// The children that have the same key.
 #[derive(Debug, Default)]
-struct Values {
+struct ValueIndex {
     exact: HashMap<String, NodeId>,
     any: Option<NodeId>,
 }
@@ -92,7 +92,7 @@ enum Wildcard {
 
 /// A sibling has the same key and value.
 #[derive(Debug)]
-pub(crate) struct Duplicate;
+pub(crate) struct DuplicateError;
 
 impl Tree {
     /// Builds the tree of a Weir configuration, which has been validated.
@@ -103,7 +103,7 @@ impl Tree {
             let mut pending = vec![(root, &domain.descriptors)];
             while let Some((parent, children)) = pending.pop() {
                 for child in children {
-                    let descriptor = tree.convert(child);
+                    let descriptor = tree.convert_descriptor(child);
                     pending.extend(
                         tree.add(parent, descriptor)
                             .ok()
@@ -115,11 +115,11 @@ impl Tree {
         tree
     }
 
-    fn convert(&mut self, config: &DescriptorConfig) -> Descriptor {
+    fn convert_descriptor(&mut self, config: &DescriptorConfig) -> Descriptor {
         let limit = match &config.limit {
             DescriptorLimit::None => None,
-            DescriptorLimit::Unlimited => Some((Amount::Unlimited, &None)),
-            DescriptorLimit::Nothing { period, name } => Some((Amount::Zero(*period), name)),
+            DescriptorLimit::Unlimited => Some((ConfiguredLimit::Unlimited, &None)),
+            DescriptorLimit::Nothing { period, name } => Some((ConfiguredLimit::Zero(*period), name)),
             DescriptorLimit::Rule { rule, name } => Some((self.add_rule(Rule::clone(rule)), name)),
         };
         Descriptor {
@@ -127,13 +127,13 @@ impl Tree {
             value: config.value.clone(),
             share_threshold: config.options.share_threshold,
             value_to_metric: false,
-            policy: limit.map(|(amount, name)| Policy {
-                amount,
+            policy: limit.map(|(amount, name)| LimitPolicy {
+                limit: amount,
                 name: name.clone().unwrap_or_default(),
                 replaces: config.options.replaces.clone(),
                 shadow_mode: config.shadow,
                 quota_mode: config.options.quota_mode,
-                ..Policy::default()
+                ..LimitPolicy::default()
             }),
         }
     }
@@ -151,13 +151,13 @@ impl Tree {
         })
     }
 
-    pub(crate) fn add_rule(&mut self, rule: Rule) -> Amount {
+    pub(crate) fn add_rule(&mut self, rule: Rule) -> ConfiguredLimit {
         self.rules.push(rule);
-        Amount::Rule(self.rules.len() - 1)
+        ConfiguredLimit::Rule(self.rules.len() - 1)
     }
 
     /// Adds `descriptor` as the last child of `parent`.
-    pub(crate) fn add(&mut self, parent: NodeId, descriptor: Descriptor) -> Result<NodeId, Duplicate> {
+    pub(crate) fn add(&mut self, parent: NodeId, descriptor: Descriptor) -> Result<NodeId, DuplicateError> {
         let id = NodeId(self.nodes.len());
         let node = &mut self.nodes[parent.0];
         let values = node.children.entry(descriptor.key.clone()).or_default();
@@ -165,10 +165,10 @@ impl Tree {
             None if values.any.is_none() => values.any = Some(id),
             // A pattern is an exact value too: Envoy Gateway sends the `*` of a wildcard host name literally.
             Some(value) if !values.exact.contains_key(value) => drop(values.exact.insert(value.clone(), id)),
-            _ => return Err(Duplicate),
+            _ => return Err(DuplicateError),
         }
         node.patterns
-            .extend(Wildcard::of(&descriptor).map(|wildcard| (wildcard, id)));
+            .extend(Wildcard::new(&descriptor).map(|wildcard| (wildcard, id)));
         Ok(self.push(Some(parent), descriptor))
     }
 
@@ -198,7 +198,7 @@ impl Tree {
     }
 
     /// Returns the descriptor whose limit applies to `entries`.
-    pub(crate) fn find(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &Policy)> {
+    pub(crate) fn find(&self, domain: NodeId, entries: &[Entry]) -> Option<(NodeId, &LimitPolicy)> {
         let id = entries
             .iter()
             .try_fold(domain, |parent, entry| self.child(parent, entry))?;
@@ -241,14 +241,14 @@ impl Tree {
     }
 
     /// Returns every descriptor that has a limit.
-    pub(crate) fn policies(&self) -> impl Iterator<Item = (NodeId, &Policy)> {
+    pub(crate) fn policies(&self) -> impl Iterator<Item = (NodeId, &LimitPolicy)> {
         let nodes = self.nodes.iter().enumerate();
         nodes.filter_map(|(index, node)| Some((NodeId(index), node.descriptor.policy.as_ref()?)))
     }
 }
 
 impl Wildcard {
-    fn of(descriptor: &Descriptor) -> Option<Self> {
+    fn new(descriptor: &Descriptor) -> Option<Self> {
         let Descriptor { key, value, .. } = descriptor;
         match value {
             Some(value) if !key.contains('*') => Some(Self::Value {
@@ -262,7 +262,7 @@ impl Wildcard {
 
     fn matches(&self, key: &str, value: &str) -> bool {
         match self {
-            Self::Value { key: own, pattern } => own == key && pattern.matches(value),
+            Self::Value { key: expected, pattern } => expected == key && pattern.matches(value),
             Self::KeyAndValue(pattern) => pattern.matches(&format!("{key}_{value}")),
         }
     }

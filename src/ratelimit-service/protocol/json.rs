@@ -56,36 +56,36 @@ pub(crate) fn decode(body: &[u8]) -> Result<Call, String> {
     let descriptors = request.descriptors.into_iter().flatten();
     Ok(Call {
         domain: request.domain.unwrap_or_default(),
-        descriptors: descriptors.map(descriptor).collect::<Result<_, _>>()?,
-        hits_addend: number(request.hits_addend, "hitsAddend")?.unwrap_or_default(),
+        descriptors: descriptors.map(parse_descriptor).collect::<Result<_, _>>()?,
+        hits_addend: parse_number(request.hits_addend, "hitsAddend")?.unwrap_or_default(),
     })
 }
 
-fn descriptor(descriptor: Descriptor) -> Result<CallDescriptor, String> {
+fn parse_descriptor(descriptor: Descriptor) -> Result<CallDescriptor, String> {
     let entries = descriptor.entries.into_iter().flatten();
     Ok(CallDescriptor {
         entries: entries
             .map(|entry| (entry.key.unwrap_or_default(), entry.value.unwrap_or_default()))
             .collect(),
-        limit: descriptor.limit.map(limit).transpose()?,
-        hits_addend: number(descriptor.hits_addend, "hitsAddend")?,
+        limit: descriptor.limit.map(parse_limit).transpose()?,
+        hits_addend: parse_number(descriptor.hits_addend, "hitsAddend")?,
         is_negative_hits: descriptor.is_negative_hits.unwrap_or_default(),
     })
 }
 
-fn limit(limit: Override) -> Result<RateLimitOverride, String> {
+fn parse_limit(limit: Override) -> Result<RateLimitOverride, String> {
     let unit = match limit.unit {
         Some(Scalar::Text(name)) => Unit::from_name(&name).ok_or("invalid `unit`")?.number(),
-        other => number(other, "unit")?.unwrap_or_default(),
+        other => parse_number(other, "unit")?.unwrap_or_default(),
     };
-    let requests_per_unit = number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default();
+    let requests_per_unit = parse_number(limit.requests_per_unit, "requestsPerUnit")?.unwrap_or_default();
     Ok(RateLimitOverride {
         requests_per_unit,
         unit,
     })
 }
 
-fn number<N: TryFrom<u64>>(scalar: Option<Scalar>, field: &str) -> Result<Option<N>, String> {
+fn parse_number<N: TryFrom<u64>>(scalar: Option<Scalar>, field: &str) -> Result<Option<N>, String> {
     let number = match scalar {
         None => return Ok(None),
         Some(Scalar::Number(number)) => Some(number),
@@ -101,14 +101,14 @@ pub(crate) fn encode(reply: Reply) -> Value {
     let headers = response.response_headers_to_add.iter();
     let headers = headers.map(|header| json!({"key": header.key, "value": header.value}));
     object([
-        ("overallCode", code(response.overall_code())),
-        ("statuses", response.statuses.iter().map(status).collect()),
+        ("overallCode", encode_code(response.overall_code())),
+        ("statuses", response.statuses.iter().map(encode_status).collect()),
         ("responseHeadersToAdd", headers.collect()),
         ("dynamicMetadata", metadata.into()),
     ])
 }
 
-fn status(status: &DescriptorStatus) -> Value {
+fn encode_status(status: &DescriptorStatus) -> Value {
     let limit = status.current_limit.as_ref().map(|limit| {
         object([
             ("name", limit.name.as_str().into()),
@@ -118,14 +118,14 @@ fn status(status: &DescriptorStatus) -> Value {
     });
     let reset = status.duration_until_reset.map(|it| format!("{}s", it.seconds));
     object([
-        ("code", code(status.code())),
+        ("code", encode_code(status.code())),
         ("currentLimit", limit.into()),
         ("limitRemaining", status.limit_remaining.into()),
         ("durationUntilReset", reset.into()),
     ])
 }
 
-fn code(code: Code) -> Value {
+fn encode_code(code: Code) -> Value {
     match code {
         Code::OverLimit => "OVER_LIMIT".into(),
         _ => "OK".into(),

@@ -175,7 +175,7 @@ pub struct HealthCheckResponse {
 /// `grpc.health.v1.HealthCheckResponse.ServingStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]
-pub enum Serving {
+pub enum ServingStatus {
     /// Not said.
     Unknown = 0,
     /// It takes requests.

@@ -13,7 +13,7 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 
 use super::call::{Call, CallDescriptor, Reply};
 use super::messages::{RateLimitOverride, UInt64Value};
-use crate::validation::{DESCRIPTORS_MAX, Unanswerable};
+use crate::validation::{DESCRIPTORS_MAX, RequestError};
 
 /// Largest request. The largest Envoy Gateway policy (256 rules, each with 8 selectors of 144 conditions) sends about
 /// 15 MB, and a route can merge two policies. envoyproxy/ratelimit accepts 4 MiB.
@@ -22,7 +22,7 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const REQUEST_ENTRIES_MAX: usize = 1 << 20;
 /// Larger requests are measured before they are decoded, because an empty element takes 2 bytes on the wire and about
 /// 50 in memory.
-const UNMEASURED_BYTES_MAX: usize = 16 << 10;
+const UNCHECKED_BYTES_MAX: usize = 16 << 10;
 
 /// `envoy.service.ratelimit.v3.RateLimitRequest`.
 #[derive(Message)]
@@ -68,11 +68,11 @@ pub(crate) struct Struct {
 #[derive(Clone, PartialEq, Message)]
 struct Value {
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6")]
-    kind: Option<Kind>,
+    kind: Option<ValueKind>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-enum Kind {
+enum ValueKind {
     #[prost(int32, tag = "1")]
     Null(i32),
     #[prost(double, tag = "2")]
@@ -96,15 +96,15 @@ struct List {
 
 /// Decodes a `RateLimitRequest`.
 pub(crate) fn decode_call(message: Bytes) -> Result<Call, Status> {
-    if message.len() > UNMEASURED_BYTES_MAX {
-        measure(&message)?;
+    if message.len() > UNCHECKED_BYTES_MAX {
+        check_element_counts(&message)?;
     }
     let request: Request = decode(message)?;
     let descriptor = |descriptor: Descriptor| CallDescriptor {
         entries: descriptor
             .entries
             .into_iter()
-            .map(|entry| (text(entry.key), text(entry.value)))
+            .map(|entry| (escape_utf8(entry.key), escape_utf8(entry.value)))
             .collect(),
         limit: descriptor.limit,
         hits_addend: descriptor.hits_addend.map(|hits| hits.value),
@@ -122,14 +122,14 @@ pub(crate) fn decode<M: Message + Default>(message: Bytes) -> Result<M, Status> 
 }
 
 /// Escapes invalid UTF-8, so that different values keep different counters.
-fn text(bytes: Vec<u8>) -> String {
+fn escape_utf8(bytes: Vec<u8>) -> String {
     String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().escape_ascii().to_string())
 }
 
-fn measure(request: &[u8]) -> Result<(), Status> {
+fn check_element_counts(request: &[u8]) -> Result<(), Status> {
     let descriptors = elements(request, 2).count();
     if descriptors > DESCRIPTORS_MAX {
-        return Err(Unanswerable::TooManyDescriptors(descriptors).into());
+        return Err(RequestError::TooManyDescriptors(descriptors).into());
     }
     let entries: usize = elements(request, 2)
         .map(|descriptor| elements(descriptor, 1).count())
@@ -187,26 +187,26 @@ impl Struct {
 impl Value {
     fn from_json(json: &Json) -> Self {
         let kind = match json {
-            Json::Null => Kind::Null(0),
-            Json::Bool(value) => Kind::Bool(*value),
-            Json::Number(number) => Kind::Number(number.as_f64().unwrap_or_default()),
-            Json::String(text) => Kind::String(text.clone()),
-            Json::Array(values) => Kind::List(List {
+            Json::Null => ValueKind::Null(0),
+            Json::Bool(value) => ValueKind::Bool(*value),
+            Json::Number(number) => ValueKind::Number(number.as_f64().unwrap_or_default()),
+            Json::String(text) => ValueKind::String(text.clone()),
+            Json::Array(values) => ValueKind::List(List {
                 values: values.iter().map(Self::from_json).collect(),
             }),
-            Json::Object(map) => Kind::Struct(Struct::from_json(map)),
+            Json::Object(map) => ValueKind::Struct(Struct::from_json(map)),
         };
         Self { kind: Some(kind) }
     }
 
     fn into_json(self) -> Json {
         match self.kind {
-            None | Some(Kind::Null(_)) => Json::Null,
-            Some(Kind::Bool(value)) => value.into(),
-            Some(Kind::Number(number)) => number.into(),
-            Some(Kind::String(text)) => text.into(),
-            Some(Kind::List(list)) => list.values.into_iter().map(Self::into_json).collect(),
-            Some(Kind::Struct(map)) => map.into_json().into(),
+            None | Some(ValueKind::Null(_)) => Json::Null,
+            Some(ValueKind::Bool(value)) => value.into(),
+            Some(ValueKind::Number(number)) => number.into(),
+            Some(ValueKind::String(text)) => text.into(),
+            Some(ValueKind::List(list)) => list.values.into_iter().map(Self::into_json).collect(),
+            Some(ValueKind::Struct(map)) => map.into_json().into(),
         }
     }
 }

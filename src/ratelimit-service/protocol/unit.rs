@@ -32,7 +32,7 @@ impl Unit {
     }
 
     /// A calendar month or year has the unit of its nominal length.
-    pub(crate) fn of(period: Period) -> Option<Self> {
+    pub(crate) fn from_period(period: Period) -> Option<Self> {
         UNITS
             .into_iter()
             .find(|unit| Duration::from_secs(unit.2) == period.nominal())

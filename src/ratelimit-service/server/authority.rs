@@ -32,21 +32,21 @@ const CODES_BY_LENGTH: [u32; 31] = [
 ];
 
 /// A connection whose incoming authorities are replaced.
-pub(crate) struct AnyAuthority {
+pub(crate) struct AuthorityRewriter {
     stream: Box<dyn Stream>,
-    filter: Filter,
+    filter: FrameFilter,
 }
 
 /// Pure. Holds back at most one incomplete frame.
 #[derive(Default)]
-struct Filter {
+struct FrameFilter {
     input: BytesMut,
     output: BytesMut,
-    state: State,
+    state: FilterState,
 }
 
 #[derive(Clone, Copy, Default)]
-enum State {
+enum FilterState {
     #[default]
     Preface,
     /// The next frame starts after this many bytes.
@@ -54,36 +54,36 @@ enum State {
     Http1,
 }
 
-impl AnyAuthority {
+impl AuthorityRewriter {
     pub(crate) fn new(stream: Box<dyn Stream>) -> Self {
         Self {
             stream,
-            filter: Filter::default(),
+            filter: FrameFilter::default(),
         }
     }
 }
 
-impl Filter {
+impl FrameFilter {
     fn push(&mut self, bytes: &[u8]) {
         self.input.extend_from_slice(bytes);
         while !self.input.is_empty() {
             self.state = match self.state {
-                State::Preface if self.input.starts_with(PREFACE) => State::Frames(PREFACE.len()),
-                State::Preface if PREFACE.starts_with(&self.input) => return,
-                State::Preface | State::Http1 => {
-                    self.pass(usize::MAX);
-                    State::Http1
+                FilterState::Preface if self.input.starts_with(PREFACE) => FilterState::Frames(PREFACE.len()),
+                FilterState::Preface if PREFACE.starts_with(&self.input) => return,
+                FilterState::Preface | FilterState::Http1 => {
+                    self.pass_through(usize::MAX);
+                    FilterState::Http1
                 }
-                State::Frames(0) => match self.start_frame() {
-                    Some(rest) => State::Frames(rest),
+                FilterState::Frames(0) => match self.start_frame() {
+                    Some(rest) => FilterState::Frames(rest),
                     None => return,
                 },
-                State::Frames(rest) => State::Frames(rest - self.pass(rest)),
+                FilterState::Frames(rest) => FilterState::Frames(rest - self.pass_through(rest)),
             };
         }
     }
 
-    fn pass(&mut self, bytes_max: usize) -> usize {
+    fn pass_through(&mut self, bytes_max: usize) -> usize {
         let count = self.input.len().min(bytes_max);
         self.output.extend_from_slice(&self.input[..count]);
         self.input.advance(count);
@@ -105,14 +105,14 @@ impl Filter {
             .map(|bytes| usize::from(*bytes));
         let start =
             FRAME_HEAD_BYTES + usize::from(padding.is_some()) + if flags & PRIORITY != 0 { 5 } else { 0 };
-        let mut block = Block {
+        let mut block = HeaderBlock {
             bytes: &frame[..end.saturating_sub(padding.unwrap_or(0))],
-            at: start,
+            offset: start,
         };
         let Some((value, characters)) = block.find_authority() else {
             return Some(end);
         };
-        let replacement = plain_string(characters);
+        let replacement = placeholder_authority(characters);
         let length = length - value.len() + replacement.len();
         if length > FRAME_BYTES_MAX {
             return Some(end);
@@ -126,16 +126,16 @@ impl Filter {
 }
 
 /// The start of a header block.
-struct Block<'a> {
+struct HeaderBlock<'a> {
     bytes: &'a [u8],
-    at: usize,
+    offset: usize,
 }
 
-impl<'a> Block<'a> {
+impl<'a> HeaderBlock<'a> {
     /// Returns the position and the decoded length of a literal authority (RFC 7541, section 6).
     fn find_authority(&mut self) -> Option<(Range<usize>, usize)> {
         loop {
-            let (prefix_bits, is_literal) = match *self.bytes.get(self.at)? {
+            let (prefix_bits, is_literal) = match *self.bytes.get(self.offset)? {
                 0x80.. => (7, false),
                 0x40.. => (6, true),
                 0x20.. => (5, false),
@@ -146,11 +146,11 @@ impl<'a> Block<'a> {
                 continue;
             }
             let is_authority = index == AUTHORITY || (index == 0 && self.string()? == (false, b":authority"));
-            let start = self.at;
+            let start = self.offset;
             let (is_huffman, text) = self.string()?;
             if is_authority {
                 return Some((
-                    start..self.at,
+                    start..self.offset,
                     if is_huffman {
                         count_symbols(text)
                     } else {
@@ -180,15 +180,15 @@ impl<'a> Block<'a> {
 
     /// Returns whether a string is Huffman-coded, and its bytes (section 5.2).
     fn string(&mut self) -> Option<(bool, &'a [u8])> {
-        let is_huffman = *self.bytes.get(self.at)? >= 0x80;
+        let is_huffman = *self.bytes.get(self.offset)? >= 0x80;
         let length = self.integer(7)?;
-        self.at += length;
-        Some((is_huffman, self.bytes.get(self.at - length..self.at)?))
+        self.offset += length;
+        Some((is_huffman, self.bytes.get(self.offset - length..self.offset)?))
     }
 
     fn byte(&mut self) -> Option<usize> {
-        self.at += 1;
-        self.bytes.get(self.at - 1).copied().map(usize::from)
+        self.offset += 1;
+        self.bytes.get(self.offset - 1).copied().map(usize::from)
     }
 }
 
@@ -209,7 +209,7 @@ fn count_symbols(huffman: &[u8]) -> usize {
 }
 
 /// Encodes a valid authority of this length.
-fn plain_string(length: usize) -> Vec<u8> {
+fn placeholder_authority(length: usize) -> Vec<u8> {
     let mut bytes = vec![length.min(0x7f) as u8];
     if let Some(rest) = length.checked_sub(0x7f) {
         prost::encoding::encode_varint(rest as u64, &mut bytes);
@@ -218,7 +218,7 @@ fn plain_string(length: usize) -> Vec<u8> {
     bytes
 }
 
-impl AsyncRead for AnyAuthority {
+impl AsyncRead for AuthorityRewriter {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -241,7 +241,7 @@ impl AsyncRead for AnyAuthority {
     }
 }
 
-impl AsyncWrite for AnyAuthority {
+impl AsyncWrite for AuthorityRewriter {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -273,7 +273,7 @@ impl AsyncWrite for AnyAuthority {
 
 /// Filters `frames` as the start of an HTTP/2 connection.
 pub(crate) fn filter_for_fuzzing(frames: &[u8]) {
-    Filter::default().push(&[PREFACE, frames].concat());
+    FrameFilter::default().push(&[PREFACE, frames].concat());
 }
 
 #[cfg(test)]
@@ -292,7 +292,7 @@ mod tests {
     }
 
     fn filtered(bytes: &[u8], chunk: usize) -> Vec<u8> {
-        let mut filter = Filter::default();
+        let mut filter = FrameFilter::default();
         bytes.chunks(chunk).for_each(|chunk| filter.push(chunk));
         filter.output.to_vec()
     }

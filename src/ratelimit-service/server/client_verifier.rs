@@ -9,17 +9,17 @@ use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-type Signature = Result<HandshakeSignatureValid, Error>;
+type SignatureResult = Result<HandshakeSignatureValid, Error>;
 
 /// Accepts clients that the CA has certified under `name`, and holders of this server's own certificate and key.
 #[derive(Debug)]
-pub(crate) struct ClientOrReplica {
+pub(crate) struct ClientOrReplicaVerifier {
     pub(crate) verifier: Arc<dyn ClientCertVerifier>,
     pub(crate) name: Option<ServerName<'static>>,
-    pub(crate) own: Option<CertificateDer<'static>>,
+    pub(crate) server_cert: Option<CertificateDer<'static>>,
 }
 
-impl ClientCertVerifier for ClientOrReplica {
+impl ClientCertVerifier for ClientOrReplicaVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         self.verifier.root_hint_subjects()
     }
@@ -30,7 +30,7 @@ impl ClientCertVerifier for ClientOrReplica {
         chain: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.own.as_deref() == Some(&**leaf) {
+        if self.server_cert.as_deref() == Some(&**leaf) {
             return Ok(ClientCertVerified::assertion());
         }
         if let Some(name) = &self.name {
@@ -44,7 +44,7 @@ impl ClientCertVerifier for ClientOrReplica {
         message: &[u8],
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> Signature {
+    ) -> SignatureResult {
         self.verifier.verify_tls12_signature(message, leaf, signed)
     }
 
@@ -53,7 +53,7 @@ impl ClientCertVerifier for ClientOrReplica {
         message: &[u8],
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> Signature {
+    ) -> SignatureResult {
         self.verifier.verify_tls13_signature(message, leaf, signed)
     }
 

@@ -24,9 +24,9 @@ use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::body::Body;
-use weir_io::sockets::{EXHAUSTED_PAUSE, is_of_one_connection};
+use weir_io::sockets::{EXHAUSTED_PAUSE, is_connection_error};
 
-use super::authority::AnyAuthority;
+use super::authority::AuthorityRewriter;
 use super::stream::Stream;
 use super::tls::ServerTls;
 use crate::metrics::RatelimitMetrics;
@@ -45,7 +45,7 @@ const IDLE_MAX: Duration = Duration::from_secs(300);
 /// Spreads the ends of connections that began together, as gRPC servers do.
 const AGE_JITTER: std::ops::Range<f64> = 0.9..1.1;
 /// How long requests in flight have once a connection is to close.
-pub(crate) const CUT_OFF: Duration = Duration::from_secs(2);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Most headers of a request, and most bytes of its head.
 const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -56,7 +56,7 @@ type Handler =
 /// The settings and handler of one listening address, shared by its threads.
 pub(crate) struct Server {
     handler: Box<Handler>,
-    slots: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// Where connections are counted.
     pub(crate) metrics: Option<Arc<RatelimitMetrics>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
@@ -84,7 +84,7 @@ impl Server {
         let state = Arc::clone(state);
         Self {
             handler: Box::new(move |request| Box::pin(handler(Arc::clone(&state), request))),
-            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
             metrics: None,
             tls: None,
             age_max: None,
@@ -137,24 +137,24 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
     loop {
         while connections.try_join_next().is_some() {}
         let accepted = async {
-            let slot = Arc::clone(&server.slots)
+            let permit = Arc::clone(&server.permits)
                 .acquire_owned()
                 .await
                 .expect("never closed");
-            (slot, listener.accept().await)
+            (permit, listener.accept().await)
         };
         tokio::select! {
-            () = stopped(&mut stop) => break,
-            (slot, accepted) = accepted => match accepted {
+            () = wait_for_stop(&mut stop) => break,
+            (permit, accepted) = accepted => match accepted {
                 Ok(stream) => {
                     is_exhausted = false;
                     let serving = serve(stream, Arc::clone(&server), stop.clone());
                     connections.spawn(async move {
                         serving.await;
-                        drop(slot);
+                        drop(permit);
                     });
                 }
-                Err(error) if is_of_one_connection(&error) => {}
+                Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
                     // It goes on until something is closed, and is one thing to know.
                     if !std::mem::replace(&mut is_exhausted, true) {
@@ -170,7 +170,7 @@ async fn accept(listener: Listener, server: Arc<Server>, mut stop: watch::Receiv
 }
 
 /// Returns once the service is to stop, or is gone.
-async fn stopped(stop: &mut watch::Receiver<bool>) {
+async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }
 
@@ -185,8 +185,8 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
             }
         };
     }
-    let asked = Arc::new(AtomicU64::new(0));
-    let (count, age_max) = (Arc::clone(&asked), server.age_max);
+    let requests = Arc::new(AtomicU64::new(0));
+    let (count, age_max) = (Arc::clone(&requests), server.age_max);
     let service = service_fn(move |request| {
         count.fetch_add(1, Relaxed);
         let response = (server.handler)(request);
@@ -195,22 +195,22 @@ async fn serve(mut stream: Box<dyn Stream>, server: Arc<Server>, mut stop: watch
     let expired = async {
         match age_max {
             Some(age) => tokio::time::sleep(age.mul_f64(rand::random_range(AGE_JITTER))).await,
-            None => idle(&asked).await,
+            None => wait_until_idle(&requests).await,
         }
     };
     let builder = builder();
-    let connection = builder.serve_connection(TokioIo::new(AnyAuthority::new(stream)), service);
+    let connection = builder.serve_connection(TokioIo::new(AuthorityRewriter::new(stream)), service);
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {
         ended = connection.as_mut() => Some(ended),
-        () = stopped(&mut stop) => None,
+        () = wait_for_stop(&mut stop) => None,
         () = expired => None,
     };
     let ended = match ended {
         Some(ended) => Ok(ended),
         None => {
             connection.as_mut().graceful_shutdown();
-            tokio::time::timeout(CUT_OFF, connection).await
+            tokio::time::timeout(DRAIN_TIMEOUT, connection).await
         }
     };
     if let Ok(Err(error)) = ended {
@@ -239,11 +239,11 @@ fn builder() -> auto::Builder<TokioExecutor> {
 }
 
 /// Returns when nothing was asked for [`IDLE_MAX`].
-async fn idle(asked: &AtomicU64) {
-    let mut before = asked.load(Relaxed);
+async fn wait_until_idle(requests: &AtomicU64) {
+    let mut before = requests.load(Relaxed);
     loop {
         tokio::time::sleep(IDLE_MAX).await;
-        let now = asked.load(Relaxed);
+        let now = requests.load(Relaxed);
         if now == before {
             return;
         }

@@ -14,7 +14,7 @@ use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{self, ClientConfig, ServerConfig};
 use weir_tls::{ClientVerifier, ServerVerifier, certified_key, explain, provider};
 
-use super::client_verifier::ClientOrReplica;
+use super::client_verifier::ClientOrReplicaVerifier;
 use super::stream::Stream;
 
 const ALPN_HTTP2: &[u8] = b"h2";
@@ -25,24 +25,24 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// TLS of the gRPC listener.
 pub(crate) struct ServerTls {
     files: ServerTlsFiles,
-    loaded: ArcSwap<Loaded>,
+    loaded: ArcSwap<LoadedTls>,
 }
 
-struct Loaded {
-    contents: Contents,
+struct LoadedTls {
+    material: TlsMaterial,
     server: Arc<ServerConfig>,
     /// For calls to other replicas.
     client: Arc<ClientConfig>,
 }
 
 #[derive(PartialEq)]
-struct Contents {
-    identity: Identity,
+struct TlsMaterial {
+    identity: TlsIdentity,
     client_ca: Option<Vec<CertificateDer<'static>>>,
 }
 
 #[derive(PartialEq)]
-struct Identity {
+struct TlsIdentity {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
 }
@@ -50,7 +50,7 @@ struct Identity {
 impl ServerTls {
     /// Reads `files`; blocks.
     pub(crate) fn load(files: &ServerTlsFiles) -> io::Result<Self> {
-        let loaded = Loaded::new(Contents::read(files)?, files)?;
+        let loaded = LoadedTls::new(TlsMaterial::read(files)?, files)?;
         Ok(Self {
             files: files.clone(),
             loaded: ArcSwap::from_pointee(loaded),
@@ -59,17 +59,17 @@ impl ServerTls {
 
     /// Uses changed files for new connections; blocks. An error changes nothing.
     pub(crate) fn reload(&self) -> io::Result<()> {
-        let contents = Contents::read(&self.files)?;
-        if contents != self.loaded.load().contents {
-            self.loaded.store(Arc::new(Loaded::new(contents, &self.files)?));
+        let material = TlsMaterial::read(&self.files)?;
+        if material != self.loaded.load().material {
+            self.loaded.store(Arc::new(LoadedTls::new(material, &self.files)?));
             weir_telemetry::log::info!("TLS certificate reloaded");
         }
         Ok(())
     }
 
     /// Returns the current private key.
-    pub(crate) fn secret(&self) -> Vec<u8> {
-        self.loaded.load().contents.identity.key.secret_der().to_vec()
+    pub(crate) fn private_key(&self) -> Vec<u8> {
+        self.loaded.load().material.identity.key.secret_der().to_vec()
     }
 
     pub(crate) fn replica_client(&self) -> Arc<ClientConfig> {
@@ -84,48 +84,48 @@ impl ServerTls {
     }
 }
 
-impl Contents {
+impl TlsMaterial {
     fn read(files: &ServerTlsFiles) -> io::Result<Self> {
         Ok(Self {
-            identity: Identity::read(&files.identity)?,
+            identity: TlsIdentity::read(&files.identity)?,
             client_ca: files.client_ca.as_deref().map(certificates).transpose()?,
         })
     }
 }
 
-impl Identity {
-    fn read(files: &KeyPair) -> io::Result<Self> {
+impl TlsIdentity {
+    fn read(files: &KeyPairFiles) -> io::Result<Self> {
         let key = PrivateKeyDer::from_pem_slice(&read(&files.key)?);
         Ok(Self {
             chain: certificates(&files.cert)?,
-            key: key.map_err(|_| invalid(&files.key, "contains no PEM private key"))?,
+            key: key.map_err(|_| file_error(&files.key, "contains no PEM private key"))?,
         })
     }
 
     fn resolver(&self) -> io::Result<Arc<SingleCertAndKey>> {
         let key = certified_key(self.chain.clone(), self.key.clone_key());
-        Ok(Arc::new(key.map_err(explained)?.into()))
+        Ok(Arc::new(key.map_err(explain_error)?.into()))
     }
 }
 
-impl Loaded {
-    fn new(contents: Contents, files: &ServerTlsFiles) -> io::Result<Self> {
+impl LoadedTls {
+    fn new(material: TlsMaterial, files: &ServerTlsFiles) -> io::Result<Self> {
         let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
         let builder = builder.map_err(io::Error::other)?;
-        let builder = match &contents.client_ca {
+        let builder = match &material.client_ca {
             Some(authorities) => {
                 let name = files.client_name.clone().map(ServerName::try_from).transpose();
-                builder.with_client_cert_verifier(Arc::new(ClientOrReplica {
-                    verifier: Arc::new(ClientVerifier::new(authorities).map_err(explained)?),
+                builder.with_client_cert_verifier(Arc::new(ClientOrReplicaVerifier {
+                    verifier: Arc::new(ClientVerifier::new(authorities).map_err(explain_error)?),
                     name: name.map_err(|error| io::Error::other(format!("GRPC_CLIENT_TLS_SAN: {error}")))?,
-                    own: contents.identity.chain.first().cloned(),
+                    server_cert: material.identity.chain.first().cloned(),
                 }))
             }
             None => builder.with_no_client_auth(),
         };
-        let resolver = contents.identity.resolver();
+        let resolver = material.identity.resolver();
         let mut server =
-            builder.with_cert_resolver(resolver.map_err(|error| invalid(&files.identity.cert, error))?);
+            builder.with_cert_resolver(resolver.map_err(|error| file_error(&files.identity.cert, error))?);
         server.alpn_protocols = vec![ALPN_HTTP2.to_vec()];
         // Connections are long-lived, and a resumed session would skip the check of the client certificate.
         server.session_storage = Arc::new(NoServerSessionStorage {});
@@ -133,9 +133,9 @@ impl Loaded {
         // Peer discovery only returns addresses to try, and the gossip key authenticates the nodes behind them.
         let verifier = ServerVerifier::insecure();
         Ok(Self {
-            client: client(verifier, Some(&contents.identity))?,
+            client: client(verifier, Some(&material.identity))?,
             server: Arc::new(server),
-            contents,
+            material,
         })
     }
 }
@@ -146,11 +146,11 @@ pub(crate) fn client_config(files: &ClientTlsFiles) -> io::Result<Arc<ClientConf
         Some(path) => ServerVerifier::private(&certificates(path)?),
         None => ServerVerifier::public(&rustls_native_certs::load_native_certs().certs),
     };
-    let identity = files.identity.as_ref().map(Identity::read).transpose()?;
-    client(verifier.map_err(explained)?, identity.as_ref())
+    let identity = files.identity.as_ref().map(TlsIdentity::read).transpose()?;
+    client(verifier.map_err(explain_error)?, identity.as_ref())
 }
 
-fn client(verifier: ServerVerifier, identity: Option<&Identity>) -> io::Result<Arc<ClientConfig>> {
+fn client(verifier: ServerVerifier, identity: Option<&TlsIdentity>) -> io::Result<Arc<ClientConfig>> {
     let builder = ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
     let builder = builder
         .map_err(io::Error::other)?
@@ -167,42 +167,42 @@ fn client(verifier: ServerVerifier, identity: Option<&Identity>) -> io::Result<A
 fn certificates(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
     let certificates = certificates.ok().filter(|certificates| !certificates.is_empty());
-    certificates.ok_or_else(|| invalid(path, "contains no PEM certificate"))
+    certificates.ok_or_else(|| file_error(path, "contains no PEM certificate"))
 }
 
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
-    read.map_err(|error| invalid(path, error))?;
+    read.map_err(|error| file_error(path, error))?;
     Ok(weir_tls::without_byte_order_marks(&bytes))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "an argument of `map_err`")]
-fn explained(error: rustls::Error) -> io::Error {
+fn explain_error(error: rustls::Error) -> io::Error {
     io::Error::other(explain(&error))
 }
 
-fn invalid(path: &Path, problem: impl std::fmt::Display) -> io::Error {
+fn file_error(path: &Path, problem: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("{}: {problem}", path.display()))
 }
 
 /// A certificate chain and its private key.
 #[derive(Clone)]
-pub(crate) struct KeyPair {
+pub(crate) struct KeyPairFiles {
     pub(crate) cert: PathBuf,
     pub(crate) key: PathBuf,
 }
 
 #[derive(Clone)]
 pub(crate) struct ServerTlsFiles {
-    pub(crate) identity: KeyPair,
+    pub(crate) identity: KeyPairFiles,
     pub(crate) client_ca: Option<PathBuf>,
     pub(crate) client_name: Option<String>,
 }
 
 #[derive(Clone)]
 pub(crate) struct ClientTlsFiles {
-    pub(crate) identity: Option<KeyPair>,
+    pub(crate) identity: Option<KeyPairFiles>,
     pub(crate) ca: Option<PathBuf>,
     pub(crate) server_name: Option<String>,
 }

@@ -18,14 +18,14 @@ use prost::Message as _;
 use tonic::body::Body;
 
 use super::peer_discovery::{self, Replica};
-use super::prometheus::Mapper;
+use super::prometheus::MetricMapper;
 use super::state::Standalone;
 use crate::api::grpc;
 use crate::decision::request_log::RequestLog;
-use crate::decision::state::Judge;
-use crate::descriptors::tree::{Amount, Tree};
+use crate::decision::state::Evaluator;
+use crate::descriptors::tree::{ConfiguredLimit, Tree};
 use crate::envoy_stats;
-use crate::metrics::{Api, Outcome};
+use crate::metrics::{Api, CallOutcome};
 use crate::protocol::json;
 use crate::protocol::messages::Code;
 use crate::protocol::unit::Unit;
@@ -34,22 +34,22 @@ use crate::server::listener::{self, REQUEST_TIMEOUT};
 /// Largest body of `/json`; the default bound of a gRPC message in the original.
 const JSON_BYTES_MAX: usize = 4 << 20;
 
-pub(crate) struct Endpoints {
+pub(crate) struct Handlers {
     pub(crate) service: Arc<Standalone>,
-    pub(crate) judge: Arc<Judge>,
+    pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) replica: Arc<dyn Replica>,
 }
 
-impl Endpoints {
+impl Handlers {
     /// `GRPC_PORT`.
     pub(crate) async fn grpc(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         let response = async {
             match request.uri().path() {
                 grpc::SHOULD_RATE_LIMIT => {
                     let (started, log) = (Instant::now(), RequestLog::new(request.headers()));
-                    let response = grpc::should_rate_limit(&self.judge, request, &log).await;
-                    self.service.stats.responded(started.elapsed());
-                    log.finished(&response);
+                    let response = grpc::should_rate_limit(&self.evaluator, request, &log).await;
+                    self.service.stats.record_response(started.elapsed());
+                    log.log_response(&response);
                     response
                 }
                 grpc::HEALTH_CHECK => grpc::health(true, self.is_healthy(), request).await,
@@ -60,12 +60,12 @@ impl Endpoints {
                     })
                     .await
                 }
-                _ => grpc::refuse(tonic::Code::Unimplemented, "unknown gRPC method"),
+                _ => grpc::error_response(tonic::Code::Unimplemented, "unknown gRPC method"),
             }
         };
         // Pinned in place, because moving the future costs about 1% of a call.
         let response = tokio::time::timeout(REQUEST_TIMEOUT, pin!(response)).await;
-        response.unwrap_or_else(|_| grpc::refuse(tonic::Code::DeadlineExceeded, "request timed out"))
+        response.unwrap_or_else(|_| grpc::error_response(tonic::Code::DeadlineExceeded, "request timed out"))
     }
 
     /// `PORT`.
@@ -74,7 +74,7 @@ impl Endpoints {
             "/healthcheck" if self.is_healthy() => text(StatusCode::OK, "OK"),
             "/healthcheck" => text(StatusCode::INTERNAL_SERVER_ERROR, ""),
             "/json" => self.json(request).await.unwrap_or_else(|problem| {
-                self.judge.metrics.asked(Api::Envoy, Outcome::Malformed);
+                self.evaluator.metrics.record_call(Api::Envoy, CallOutcome::Malformed);
                 text(StatusCode::BAD_REQUEST, format!("Bad Request: {problem}\n"))
             }),
             _ => not_found("/healthcheck or /json"),
@@ -86,7 +86,7 @@ impl Endpoints {
         match request.uri().path() {
             "/rlconfig" => text(
                 StatusCode::OK,
-                self.judge.tree().map(|tree| dump(&tree)).unwrap_or_default(),
+                self.evaluator.tree().map(|tree| dump_limits(&tree)).unwrap_or_default(),
             ),
             "/stats" => {
                 let counters = self.service.stats.counters();
@@ -118,7 +118,7 @@ impl Endpoints {
     }
 
     fn is_healthy(&self) -> bool {
-        let has_domain = || self.judge.tree().is_some_and(|tree| tree.has_domains());
+        let has_domain = || self.evaluator.tree().is_some_and(|tree| tree.has_domains());
         self.replica.is_ready() && (!self.service.environment.health_requires_domain || has_domain())
     }
 
@@ -135,7 +135,7 @@ impl Endpoints {
         };
         let call = json::decode(&body.to_bytes())?;
         let reply = self
-            .judge
+            .evaluator
             .should_rate_limit(&call, &log)
             .await
             .map_err(|error| error.to_string())?;
@@ -146,7 +146,7 @@ impl Endpoints {
         Ok(listener::json(status, &json::encode(reply)))
     }
 
-    fn metrics(&self, mapper: &Mapper) -> Result<String, fmt::Error> {
+    fn metrics(&self, mapper: &MetricMapper) -> Result<String, fmt::Error> {
         let (mut page, stats) = (String::new(), &self.service.stats);
         mapper.write_counters(&mut page, &stats.counters())?;
         let (counts, total) = stats.response_times();
@@ -155,8 +155,8 @@ impl Endpoints {
         writeln!(page, "# TYPE weir_peers_live gauge\nweir_peers_live {live}")?;
         writeln!(page, "# TYPE weir_ratelimit_problem gauge")?;
         let problems = self.service.problems.current();
-        let own = problems.into_keys().map(|problem| problem.code());
-        for code in own.chain(self.replica.problem_codes()).collect::<BTreeSet<_>>() {
+        let local = problems.into_keys().map(|problem| problem.code());
+        for code in local.chain(self.replica.problem_codes()).collect::<BTreeSet<_>>() {
             writeln!(page, "weir_ratelimit_problem{{code=\"{code}\"}} 1")?;
         }
         Ok(page)
@@ -164,12 +164,12 @@ impl Endpoints {
 }
 
 /// Lists the limits in the format of the original's `/rlconfig`.
-fn dump(tree: &Tree) -> String {
+fn dump_limits(tree: &Tree) -> String {
     let lines = tree.policies().filter_map(|(id, policy)| {
-        let (period, limit) = match policy.amount {
-            Amount::Unlimited => (None, 0),
-            Amount::Zero(period) => (Some(period), 0),
-            Amount::Rule(index) => {
+        let (period, limit) = match policy.limit {
+            ConfiguredLimit::Unlimited => (None, 0),
+            ConfiguredLimit::Zero(period) => (Some(period), 0),
+            ConfiguredLimit::Rule(index) => {
                 let window = tree.rules().get(index)?.windows.first()?;
                 (Some(window.period), window.limit.hits())
             }
@@ -182,7 +182,7 @@ fn dump(tree: &Tree) -> String {
                 &domain.key,
                 levels.iter().map(|level| (&*level.key, level.value.as_deref()))
             ),
-            period.and_then(Unit::of).map_or("UNKNOWN", Unit::name),
+            period.and_then(Unit::from_period).map_or("UNKNOWN", Unit::name),
             policy.shadow_mode,
             policy.quota_mode,
         ))

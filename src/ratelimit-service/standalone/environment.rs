@@ -9,11 +9,11 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use weir_config::{ConfigError, Origin};
 
-use crate::decision::state::Behavior;
-use crate::server::tls::{ClientTlsFiles, KeyPair, ServerTlsFiles};
+use crate::decision::state::ResponseOptions;
+use crate::server::tls::{ClientTlsFiles, KeyPairFiles, ServerTlsFiles};
 
 /// Prefixes of the variables that have no effect in Weir: the original's, and those of its libraries and of Go.
-const IGNORED: [&str; 19] = [
+const IGNORED_PREFIXES: [&str; 19] = [
     "BACKEND_TYPE",
     "CACHE_KEY_PREFIX",
     "CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL",
@@ -41,21 +41,21 @@ const DURATION_MAX: Duration = Duration::from_secs(3_650 * 86_400);
 /// The settings of `weir ratelimit`.
 #[non_exhaustive]
 pub struct Environment {
-    pub(crate) http: Endpoint,
-    pub(crate) debug: Endpoint,
-    pub(crate) grpc: Endpoint,
+    pub(crate) http: HostPort,
+    pub(crate) debug: HostPort,
+    pub(crate) grpc: HostPort,
     pub(crate) grpc_socket: Option<PathBuf>,
     pub(crate) connection_age_max: Duration,
     pub(crate) tls: Option<ServerTlsFiles>,
-    pub(crate) source: Source,
+    pub(crate) source: ConfigSource,
     pub(crate) merge_domains: bool,
     /// Start without waiting for the first configuration.
     pub force_start: bool,
     pub(crate) health_requires_domain: bool,
-    pub(crate) behavior: Behavior,
+    pub(crate) behavior: ResponseOptions,
     pub(crate) near_limit_ratio: f32,
-    pub(crate) statsd: Option<Statsd>,
-    pub(crate) prometheus: Option<Prometheus>,
+    pub(crate) statsd: Option<StatsdSettings>,
+    pub(crate) prometheus: Option<PrometheusSettings>,
     /// `LOG_LEVEL`, as a log filter.
     pub log_filter: &'static str,
     /// Whether `LOG_FORMAT` is `json`.
@@ -66,18 +66,18 @@ pub struct Environment {
 
 /// A host name or address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Endpoint {
+pub(crate) struct HostPort {
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
-pub(crate) enum Source {
-    Files(Files),
-    Xds(Box<Xds>),
+pub(crate) enum ConfigSource {
+    Files(FileSettings),
+    Xds(Box<XdsSettings>),
 }
 
 #[derive(Clone)]
-pub(crate) struct Files {
+pub(crate) struct FileSettings {
     pub(crate) root: PathBuf,
     pub(crate) directory: PathBuf,
     /// With `watch_root`, the original loads every path whose dotted name starts with `RUNTIME_APPDIRECTORY` and a dot.
@@ -87,8 +87,8 @@ pub(crate) struct Files {
     pub(crate) ignore_dotfiles: bool,
 }
 
-pub(crate) struct Xds {
-    pub(crate) server: Endpoint,
+pub(crate) struct XdsSettings {
+    pub(crate) server: HostPort,
     /// Replaces the TCP connection to `server`.
     pub(crate) socket: Option<PathBuf>,
     pub(crate) node_id: String,
@@ -97,18 +97,18 @@ pub(crate) struct Xds {
     pub(crate) tls: Option<ClientTlsFiles>,
 }
 
-pub(crate) struct Statsd {
-    pub(crate) server: Endpoint,
+pub(crate) struct StatsdSettings {
+    pub(crate) server: HostPort,
     pub(crate) is_dogstatsd: bool,
     pub(crate) is_udp: bool,
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) interval: Duration,
 }
 
-pub(crate) struct Prometheus {
-    pub(crate) address: Endpoint,
+pub(crate) struct PrometheusSettings {
+    pub(crate) address: HostPort,
     pub(crate) path: String,
-    pub(crate) mapper: Option<PathBuf>,
+    pub(crate) mapper_path: Option<PathBuf>,
     pub(crate) in_milliseconds: bool,
 }
 
@@ -119,7 +119,7 @@ impl Environment {
     /// Every invalid variable.
     pub fn new(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, Vec<ConfigError>> {
         let variables = variables.into_iter().filter(|(_, value)| !value.is_empty());
-        let mut reader = Reader {
+        let mut reader = EnvReader {
             variables: variables.collect(),
             errors: Vec::new(),
         };
@@ -135,23 +135,23 @@ impl Environment {
     #[must_use]
     pub fn service_name(&self) -> &str {
         match &self.source {
-            Source::Xds(xds) if xds.node_id != "default" => &xds.node_id,
+            ConfigSource::Xds(xds) if xds.node_id != "default" => &xds.node_id,
             _ => "ratelimit",
         }
     }
 }
 
-struct Reader {
+struct EnvReader {
     variables: BTreeMap<String, String>,
     errors: Vec<ConfigError>,
 }
 
-impl Reader {
+impl EnvReader {
     fn environment(&mut self) -> Environment {
         let has_stats = !self.flag("DISABLE_STATS", false);
         let statsd = self.statsd().filter(|_| has_stats);
         let is_ignored = |name: &&String| {
-            IGNORED.iter().any(|start| name.starts_with(start)) || (*name == "EXTRA_TAGS" && statsd.is_none())
+            IGNORED_PREFIXES.iter().any(|start| name.starts_with(start)) || (*name == "EXTRA_TAGS" && statsd.is_none())
         };
         Environment {
             ignored: self.variables.keys().filter(is_ignored).cloned().collect(),
@@ -167,26 +167,26 @@ impl Reader {
             health_requires_domain: self.flag("HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED", false),
             behavior: self.behavior(),
             near_limit_ratio: self
-                .parsed("NEAR_LIMIT_RATIO", "a number such as `0.8`", |text| {
+                .parse("NEAR_LIMIT_RATIO", "a number such as `0.8`", |text| {
                     text.parse().ok()
                 })
                 .unwrap_or(0.8),
             statsd,
             prometheus: self.prometheus().filter(|_| has_stats),
             log_filter: self
-                .parsed("LOG_LEVEL", "`debug`, `info`, `warn` or `error`", log_filter)
+                .parse("LOG_LEVEL", "`debug`, `info`, `warn` or `error`", log_filter)
                 .unwrap_or("warn"),
             log_json: self.text("LOG_FORMAT", "text").eq_ignore_ascii_case("json"),
         }
     }
 
-    fn behavior(&mut self) -> Behavior {
+    fn behavior(&mut self) -> ResponseOptions {
         let headers = [
             self.text("LIMIT_LIMIT_HEADER", "RateLimit-Limit"),
             self.text("LIMIT_REMAINING_HEADER", "RateLimit-Remaining"),
             self.text("LIMIT_RESET_HEADER", "RateLimit-Reset"),
         ];
-        Behavior {
+        ResponseOptions {
             shadow_mode: self.flag("SHADOW_MODE", false),
             quota_mode: self.flag("QUOTA_MODE", false),
             dynamic_metadata: self.flag("RESPONSE_DYNAMIC_METADATA", false),
@@ -227,21 +227,21 @@ impl Reader {
         })
     }
 
-    fn source(&mut self) -> Source {
-        let is_xds = self.parsed("CONFIG_TYPE", "`FILE` or `GRPC_XDS_SOTW`", |text| match text {
+    fn source(&mut self) -> ConfigSource {
+        let is_xds = self.parse("CONFIG_TYPE", "`FILE` or `GRPC_XDS_SOTW`", |text| match text {
             "FILE" => Some(false),
             "GRPC_XDS_SOTW" => Some(true),
             _ => None,
         });
         if is_xds == Some(true) {
-            return Source::Xds(Box::new(self.xds()));
+            return ConfigSource::Xds(Box::new(self.xds()));
         }
         let root = PathBuf::from(self.text("RUNTIME_ROOT", "/srv/runtime_data/current"));
         // Go's `filepath.Join` appends absolute paths too.
         let parent = root.join(self.text("RUNTIME_SUBDIRECTORY", "").trim_start_matches('/'));
         let name = self.text("RUNTIME_APPDIRECTORY", "config");
         let watch_root = self.flag("RUNTIME_WATCH_ROOT", true);
-        Source::Files(Files {
+        ConfigSource::Files(FileSettings {
             root,
             directory: parent.join(name.trim_start_matches('/')),
             siblings: watch_root.then(|| (parent, format!("{name}."))),
@@ -250,16 +250,16 @@ impl Reader {
         })
     }
 
-    fn xds(&mut self) -> Xds {
-        let target = self.parsed(
+    fn xds(&mut self) -> XdsSettings {
+        let target = self.parse(
             "CONFIG_GRPC_XDS_SERVER_URL",
             "HOST:PORT or unix:PATH",
             grpc_target,
         );
-        let (server, socket) = target.unwrap_or_else(|| (Endpoint::new("localhost", 18_000), None));
+        let (server, socket) = target.unwrap_or_else(|| (HostPort::new("localhost", 18_000), None));
         let metadata = self.text("CONFIG_GRPC_XDS_NODE_METADATA", "");
         let metadata = metadata.split(',').filter_map(|pair| pair.split_once('='));
-        let headers = self.parsed(
+        let headers = self.parse(
             "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS",
             "NAME:VALUE,NAME:VALUE",
             |text| {
@@ -269,7 +269,7 @@ impl Reader {
                         HeaderValue::try_from(value).ok()?,
                     ))
                 };
-                pairs(text)?.into_iter().map(header).collect()
+                parse_pairs(text)?.into_iter().map(header).collect()
             },
         );
         let tls = self
@@ -282,7 +282,7 @@ impl Reader {
                 ca: self.path("CONFIG_GRPC_XDS_SERVER_TLS_CACERT"),
                 server_name: self.get("CONFIG_GRPC_XDS_SERVER_TLS_SAN"),
             });
-        Xds {
+        XdsSettings {
             server,
             socket,
             node_id: self.text("CONFIG_GRPC_XDS_NODE_ID", "default"),
@@ -294,26 +294,26 @@ impl Reader {
         }
     }
 
-    fn statsd(&mut self) -> Option<Statsd> {
+    fn statsd(&mut self) -> Option<StatsdSettings> {
         let is_dogstatsd = self.flag("USE_DOG_STATSD", false);
-        (self.flag("USE_STATSD", true) || is_dogstatsd).then(|| Statsd {
+        (self.flag("USE_STATSD", true) || is_dogstatsd).then(|| StatsdSettings {
             server: self.endpoint(("STATSD_HOST", "localhost"), ("STATSD_PORT", 8125)),
             is_dogstatsd,
             is_udp: is_dogstatsd || self.text("STATSD_PROTOCOL", "tcp").starts_with("udp"),
             tags: self
-                .parsed("EXTRA_TAGS", "KEY:VALUE,KEY:VALUE", pairs)
+                .parse("EXTRA_TAGS", "KEY:VALUE,KEY:VALUE", parse_pairs)
                 .unwrap_or_default(),
             interval: self.duration("STATS_FLUSH_INTERVAL", 10),
         })
     }
 
-    fn prometheus(&mut self) -> Option<Prometheus> {
-        self.flag("USE_PROMETHEUS", false).then(|| Prometheus {
+    fn prometheus(&mut self) -> Option<PrometheusSettings> {
+        self.flag("USE_PROMETHEUS", false).then(|| PrometheusSettings {
             address: self
-                .parsed("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
-                .unwrap_or_else(|| Endpoint::new("", 9090)),
+                .parse("PROMETHEUS_ADDR", "HOST:PORT or :PORT", |text| text.parse().ok())
+                .unwrap_or_else(|| HostPort::new("", 9090)),
             path: self.text("PROMETHEUS_PATH", "/metrics"),
-            mapper: self.path("PROMETHEUS_MAPPER_YAML"),
+            mapper_path: self.path("PROMETHEUS_MAPPER_YAML"),
             in_milliseconds: self.flag("PROMETHEUS_RESPONSE_TIME_AS_MILLISECONDS", false),
         })
     }
@@ -330,8 +330,8 @@ impl Reader {
         self.get(name).map(PathBuf::from)
     }
 
-    fn key_pair(&self, cert: &str, key: &str) -> Option<KeyPair> {
-        Some(KeyPair {
+    fn key_pair(&self, cert: &str, key: &str) -> Option<KeyPairFiles> {
+        Some(KeyPairFiles {
             cert: self.path(cert)?,
             key: self.path(key)?,
         })
@@ -339,7 +339,7 @@ impl Reader {
 
     /// Accepts the spellings of Go's `strconv.ParseBool`.
     fn flag(&mut self, name: &'static str, default: bool) -> bool {
-        let flag = self.parsed(name, "`true` or `false`", |text| match text {
+        let flag = self.parse(name, "`true` or `false`", |text| match text {
             "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
             "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),
             _ => None,
@@ -349,7 +349,7 @@ impl Reader {
 
     /// Zero stands for no end, as in gRPC's keepalive parameters.
     fn duration(&mut self, name: &'static str, default_seconds: u64) -> Duration {
-        match self.parsed(name, "a duration such as `30s`", |text| {
+        match self.parse(name, "a duration such as `30s`", |text| {
             humantime::parse_duration(text).ok()
         }) {
             None => Duration::from_secs(default_seconds),
@@ -358,13 +358,13 @@ impl Reader {
         }
     }
 
-    fn endpoint(&mut self, host: (&str, &str), port: (&'static str, u16)) -> Endpoint {
-        let number = self.parsed(port.0, "a port number", |text| text.parse().ok());
-        Endpoint::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
+    fn endpoint(&mut self, host: (&str, &str), port: (&'static str, u16)) -> HostPort {
+        let number = self.parse(port.0, "a port number", |text| text.parse().ok());
+        HostPort::new(&self.text(host.0, host.1), number.unwrap_or(port.1))
     }
 
     /// The error omits the value, which may be a secret.
-    fn parsed<T>(
+    fn parse<T>(
         &mut self,
         name: &'static str,
         expected: &str,
@@ -388,24 +388,24 @@ impl Reader {
 }
 
 /// Parses a gRPC target (doc/naming.md of grpc/grpc) into the authority, and the path of a Unix socket.
-fn grpc_target(text: &str) -> Option<(Endpoint, Option<PathBuf>)> {
+fn grpc_target(text: &str) -> Option<(HostPort, Option<PathBuf>)> {
     const DEFAULT_PORT: u16 = 443;
     if let Some(path) = text
         .strip_prefix("unix://")
         .or_else(|| text.strip_prefix("unix:"))
     {
-        return Some((Endpoint::new("localhost", DEFAULT_PORT), Some(path.into())));
+        return Some((HostPort::new("localhost", DEFAULT_PORT), Some(path.into())));
     }
     let address = text
         .strip_prefix("dns:///")
         .or_else(|| text.strip_prefix("passthrough:///"));
     match address.unwrap_or(text) {
-        host if !host.contains([':', '/']) => Some((Endpoint::new(host, DEFAULT_PORT), None)),
+        host if !host.contains([':', '/']) => Some((HostPort::new(host, DEFAULT_PORT), None)),
         address => Some((address.parse().ok()?, None)),
     }
 }
 
-fn pairs(text: &str) -> Option<BTreeMap<String, String>> {
+fn parse_pairs(text: &str) -> Option<BTreeMap<String, String>> {
     let pair = |pair: &str| {
         pair.split_once(':')
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -424,7 +424,7 @@ fn log_filter(level: &str) -> Option<&'static str> {
     }
 }
 
-impl Endpoint {
+impl HostPort {
     pub(crate) fn new(host: &str, port: u16) -> Self {
         Self {
             host: host.trim_matches(['[', ']']).to_owned(),
@@ -433,12 +433,12 @@ impl Endpoint {
     }
 
     /// Returns the form that resolvers take.
-    pub(crate) fn pair(&self) -> (&str, u16) {
+    pub(crate) fn as_tuple(&self) -> (&str, u16) {
         (&self.host, self.port)
     }
 }
 
-impl FromStr for Endpoint {
+impl FromStr for HostPort {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -447,7 +447,7 @@ impl FromStr for Endpoint {
     }
 }
 
-impl Display for Endpoint {
+impl Display for HostPort {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.host.contains(':') {
             true => write!(f, "[{}]:{}", self.host, self.port),

@@ -19,7 +19,7 @@ use tonic::body::Body;
 use tonic::client::Grpc;
 use tonic::codegen::{BoxFuture, Service};
 
-use super::environment::Endpoint;
+use super::environment::HostPort;
 use crate::server::stream::Stream;
 
 /// Detects a vanished server. HTTP/2 pings cannot: gRPC servers disconnect clients that send them this often.
@@ -34,7 +34,7 @@ pub(crate) struct Connection {
 /// Starts gRPC on `socket`, which leads to `server`. `tls` has the name that the server must prove.
 pub(crate) async fn connect(
     socket: TcpStream,
-    server: &Endpoint,
+    server: &HostPort,
     tls: Option<(Arc<ClientConfig>, &str)>,
 ) -> io::Result<Grpc<Connection>> {
     socket.set_nodelay(true)?;
@@ -46,7 +46,7 @@ pub(crate) async fn connect(
 /// Like [`connect`], on any transport.
 pub(crate) async fn handshake(
     socket: impl Stream + 'static,
-    server: &Endpoint,
+    server: &HostPort,
     tls: Option<(Arc<ClientConfig>, &str)>,
 ) -> io::Result<Grpc<Connection>> {
     let (scheme, stream): (_, Box<dyn Stream>) = match tls {

@@ -8,23 +8,23 @@ use tokio::sync::{mpsc, watch};
 use weir_config::{Config, ConfigError, FILE_BYTES_MAX};
 use weir_core::Rule;
 use weir_core::decide::Limiter;
-use weir_node::admission::OnDue;
+use weir_node::admission::GossipWaker;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::endpoints::Endpoints;
-use super::environment::{Environment, Prometheus, Source};
+use super::endpoints::Handlers;
+use super::environment::{Environment, PrometheusSettings, ConfigSource};
 use super::problems::Problems;
-use super::prometheus::Mapper;
+use super::prometheus::MetricMapper;
 use super::sockets::Sockets;
 use super::state::Standalone;
 use crate::RatelimitService;
-use crate::decision::state::{Judge, StandaloneInputs};
-use crate::envoy_stats::{ServiceStat, Stats};
+use crate::decision::state::{Evaluator, StandaloneInputs};
+use crate::envoy_stats::{ServiceStat, EnvoyStats};
 use crate::server::listener::Server;
 use crate::server::tls::ServerTls;
-use crate::standalone::config::loader::Update;
+use crate::standalone::config::loader::ConfigUpdate;
 use crate::standalone::peer_discovery::Replica;
-use crate::standalone::state::off_thread;
+use crate::standalone::state::run_blocking;
 use crate::standalone::{config, statsd};
 
 const CERTIFICATE_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ impl Standalone {
     /// # Errors
     /// A certificate or key cannot be used.
     pub fn new(environment: Environment) -> io::Result<Self> {
-        if let Source::Xds(xds) = &environment.source {
+        if let ConfigSource::Xds(xds) = &environment.source {
             xds.tls
                 .as_ref()
                 .map(crate::server::tls::client_config)
@@ -45,19 +45,19 @@ impl Standalone {
         Ok(Self {
             problems: Problems::default(),
             metrics: Arc::default(),
-            stats: Arc::new(Stats::new(environment.near_limit_ratio)),
+            stats: Arc::new(EnvoyStats::new(environment.near_limit_ratio)),
             tree: Arc::default(),
             tls: tls.map(Arc::new),
-            mapper: environment.prometheus.as_ref().map(mapper),
+            mapper: environment.prometheus.as_ref().map(load_mapper),
             environment,
         })
     }
 
     /// Sends the initial configuration and every change to `updates`.
-    pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<Update>) {
+    pub async fn follow_configuration(self: Arc<Self>, updates: mpsc::Sender<ConfigUpdate>) {
         match &self.environment.source {
-            Source::Files(settings) => config::files::follow(&self, settings, updates).await,
-            Source::Xds(settings) => config::xds::follow(&self, settings, updates).await,
+            ConfigSource::Files(settings) => config::files::watch(&self, settings, updates).await,
+            ConfigSource::Xds(settings) => config::xds::watch(&self, settings, updates).await,
         }
     }
 
@@ -65,9 +65,9 @@ impl Standalone {
     ///
     /// # Errors
     /// That of `update`; the previous configuration stays.
-    pub fn stage(&self, update: Update) -> Result<Vec<Rule>, ConfigError> {
-        let tree = update.inspect_err(|_| self.stats.count(ServiceStat::ConfigLoadError))?;
-        self.stats.count(ServiceStat::ConfigLoadSuccess);
+    pub fn stage(&self, update: ConfigUpdate) -> Result<Vec<Rule>, ConfigError> {
+        let tree = update.inspect_err(|_| self.stats.increment(ServiceStat::ConfigLoadError))?;
+        self.stats.increment(ServiceStat::ConfigLoadSuccess);
         self.problems.set(Problem::NoConfiguration, None);
         self.stats.configure(&tree);
         let rules = tree.rules().to_vec();
@@ -79,7 +79,7 @@ impl Standalone {
     pub async fn follow_certificate(self: Arc<Self>) {
         while let Some(tls) = self.tls.clone() {
             tokio::time::sleep(CERTIFICATE_POLL_INTERVAL).await;
-            let error = off_thread(move || tls.reload()).await.err();
+            let error = run_blocking(move || tls.reload()).await.err();
             self.problems
                 .set(Problem::CertificateRefused, error.map(|error| error.to_string()));
         }
@@ -88,7 +88,7 @@ impl Standalone {
     /// Returns the private key of the server certificate, which replicas usually share.
     #[must_use]
     pub fn tls_secret(&self) -> Option<Vec<u8>> {
-        self.tls.as_deref().map(ServerTls::secret)
+        self.tls.as_deref().map(ServerTls::private_key)
     }
 
     /// Pushes statistics to statsd, for the last time when `stop` ends.
@@ -96,12 +96,12 @@ impl Standalone {
         let Some(settings) = &self.environment.statsd else {
             return;
         };
-        let (mut sink, mut stop) = (statsd::Sink::new(settings), std::pin::pin!(stop));
+        let (mut sink, mut stop) = (statsd::StatsdSink::new(settings), std::pin::pin!(stop));
         let mut is_last = false;
         while !is_last {
             is_last = tokio::time::timeout(settings.interval, &mut stop).await.is_ok();
             let service = Arc::clone(&self);
-            sink.flush(off_thread(move || service.stats.counters()).await, &self.stats)
+            sink.flush(run_blocking(move || service.stats.counters()).await, &self.stats)
                 .await;
         }
     }
@@ -124,7 +124,7 @@ impl Standalone {
         sockets: Sockets,
         config: &C,
         limiter: Arc<Limiter>,
-        on_due: OnDue,
+        on_due: GossipWaker,
         replica: Arc<dyn Replica>,
     ) -> io::Result<C::Service> {
         config.start(|config| self.listen(sockets, config, limiter, on_due, replica))
@@ -140,31 +140,31 @@ impl Standalone {
         sockets: Sockets,
         config: &Config,
         limiter: Arc<Limiter>,
-        on_due: OnDue,
+        on_due: GossipWaker,
         replica: Arc<dyn Replica>,
     ) -> io::Result<RatelimitService> {
-        let judge = Arc::new(Judge::new(limiter, on_due, config, Some(self.decision_inputs())));
-        let endpoints = Arc::new(Endpoints {
+        let evaluator = Arc::new(Evaluator::new(limiter, on_due, config, Some(self.decision_inputs())));
+        let endpoints = Arc::new(Handlers {
             service: Arc::clone(self),
-            judge: Arc::clone(&judge),
+            evaluator: Arc::clone(&evaluator),
             replica,
         });
         let (address, (stop, stopped)) = (sockets.address(), watch::channel(false));
-        let mut grpc = Server::new(&endpoints, Endpoints::grpc);
+        let mut grpc = Server::new(&endpoints, Handlers::grpc);
         grpc.metrics = Some(Arc::clone(&self.metrics));
         grpc.tls.clone_from(&self.tls);
         grpc.age_max = Some(self.environment.connection_age_max);
         // Each port has its own threads, so that a large scrape delays no call.
         let mut threads = grpc.spawn("ratelimit", sockets.grpc.sockets, &stopped)?;
-        let http = Server::new(&endpoints, Endpoints::http);
+        let http = Server::new(&endpoints, Handlers::http);
         threads.extend(http.spawn("http", sockets.http.sockets, &stopped)?);
-        let debug = Server::new(&endpoints, Endpoints::debug);
+        let debug = Server::new(&endpoints, Handlers::debug);
         threads.extend(debug.spawn("debug", sockets.debug.sockets, &stopped)?);
         let metrics = sockets.prometheus.into_iter().flat_map(|bound| bound.sockets);
-        threads.extend(Server::new(&endpoints, Endpoints::prometheus).spawn("metrics", metrics, &stopped)?);
+        threads.extend(Server::new(&endpoints, Handlers::prometheus).spawn("metrics", metrics, &stopped)?);
         Ok(RatelimitService {
             address,
-            judge,
+            evaluator,
             stop,
             threads,
         })
@@ -185,17 +185,17 @@ pub trait ServiceConfig {
 }
 
 /// An unusable file is no reason to stop: Envoy Gateway mounts it from an optional ConfigMap.
-fn mapper(settings: &Prometheus) -> Mapper {
-    let custom = settings.mapper.as_ref().and_then(|path| {
+fn load_mapper(settings: &PrometheusSettings) -> MetricMapper {
+    let custom = settings.mapper_path.as_ref().and_then(|path| {
         let mut text = String::new();
         let read = std::fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64).read_to_string(&mut text));
-        let mapper = read.map_err(|error| error.to_string()).and_then(|_| Mapper::from_yaml(&text));
+        let mapper = read.map_err(|error| error.to_string()).and_then(|_| MetricMapper::from_yaml(&text));
         let warn = |error: &String| {
             weir_telemetry::log::warn!(path = %path.display(), %error, "cannot use PROMETHEUS_MAPPER_YAML; using the default metric names");
         };
         mapper.inspect_err(warn).ok()
     });
-    custom.unwrap_or_else(|| Mapper::standard(settings.in_milliseconds))
+    custom.unwrap_or_else(|| MetricMapper::standard(settings.in_milliseconds))
 }
 
 /// Keeps calls that relied on deref coercion compiling.

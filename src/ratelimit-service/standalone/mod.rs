@@ -27,7 +27,7 @@ mod statsd;
 #[cfg(test)]
 mod tests;
 
-pub use self::config::loader::Update;
+pub use self::config::loader::ConfigUpdate;
 pub use self::environment::Environment;
 pub use self::fuzzing::parse_for_fuzzing;
 pub use self::lifecycle::ServiceConfig;

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::rustls::ClientConfig;
 use weir_telemetry::log::debug;
 
-use super::environment::Endpoint;
+use super::environment::HostPort;
 use super::grpc_client;
 use super::state::Standalone;
 use crate::api::grpc::SMALL_MESSAGE_BYTES_MAX;
@@ -60,8 +60,8 @@ pub trait Replica: Send + Sync {
 impl PeerList {
     /// Lists the replica at `own` and its `peers`.
     #[must_use]
-    pub fn new(own: SocketAddr, peers: impl Iterator<Item = SocketAddr>, fingerprint: String) -> Self {
-        let addresses = std::iter::once(own).chain(peers).take(ADDRESSES_MAX);
+    pub fn new(local: SocketAddr, peers: impl Iterator<Item = SocketAddr>, fingerprint: String) -> Self {
+        let addresses = std::iter::once(local).chain(peers).take(ADDRESSES_MAX);
         Self {
             addresses: addresses.map(|address| address.to_string()).collect(),
             fingerprint,
@@ -95,11 +95,11 @@ impl PeerList {
 impl Standalone {
     /// Calls `service` (`HOST:PORT`) over `calls` new connections, and returns the replies.
     pub async fn list_peers(&self, service: &str, calls: usize) -> Vec<PeerList> {
-        let Ok(service) = service.parse::<Endpoint>() else {
+        let Ok(service) = service.parse::<HostPort>() else {
             return Vec::new();
         };
         let addresses: Vec<_> =
-            match tokio::time::timeout(TIMEOUT, tokio::net::lookup_host(service.pair())).await {
+            match tokio::time::timeout(TIMEOUT, tokio::net::lookup_host(service.as_tuple())).await {
                 Ok(Ok(addresses)) => addresses.collect(),
                 _ => {
                     debug!(%service, "failed to resolve the peer service");
@@ -124,7 +124,7 @@ impl Standalone {
 
 async fn call(
     address: SocketAddr,
-    service: Endpoint,
+    service: HostPort,
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<PeerList, Box<dyn Error + Send + Sync>> {
     let client = grpc_client::connect(

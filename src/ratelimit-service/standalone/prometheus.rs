@@ -15,7 +15,7 @@ const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 
 const MAPPINGS_MAX: usize = 1_000;
 
 /// Translates statsd names to Prometheus names and labels.
-pub(crate) struct Mapper(Vec<(Regex, Mapping)>);
+pub(crate) struct MetricMapper(Vec<(Regex, Mapping)>);
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -44,7 +44,7 @@ struct Series {
     scale: f64,
 }
 
-impl Mapper {
+impl MetricMapper {
     /// Returns the default mapping of envoyproxy/ratelimit (src/stats/prom/default_mapper.yaml).
     pub(crate) fn standard(in_milliseconds: bool) -> Self {
         let mapping = |pattern: &str, name: &str, labels: &[&str]| Mapping {
@@ -58,14 +58,14 @@ impl Mapper {
             ..Mapping::default()
         };
         let errors = "ratelimit.service.call.should_rate_limit.*";
-        let of_method =
+        let method_mapping =
             |stat: &str, name: &str| mapping(&format!("ratelimit_server.*.{stat}"), name, &["grpc_method"]);
         let mut mappings = vec![
             mapping(errors, "should_rate_limit_error", &["err_type"]),
-            of_method("total_requests", "total_requests"),
+            method_mapping("total_requests", "total_requests"),
             Mapping {
                 scale: (!in_milliseconds).then_some(0.001),
-                ..of_method("response_time", "response_time_seconds")
+                ..method_mapping("response_time", "response_time_seconds")
             },
         ];
         for stat in LIMIT_STATS.into_iter().filter(|stat| *stat != "domain_not_found") {

@@ -8,19 +8,19 @@ use std::{fmt, io};
 
 use weir_io::sockets;
 
-use super::environment::{Endpoint, Environment};
+use super::environment::{HostPort, Environment};
 use crate::server::listener::Socket;
 
 /// The bound sockets, which do not accept yet.
 pub struct Sockets {
-    pub(crate) grpc: Bound,
-    pub(crate) http: Bound,
-    pub(crate) debug: Bound,
-    pub(crate) prometheus: Option<Bound>,
+    pub(crate) grpc: BoundPort,
+    pub(crate) http: BoundPort,
+    pub(crate) debug: BoundPort,
+    pub(crate) prometheus: Option<BoundPort>,
 }
 
 /// The sockets of one address, one for each thread.
-pub(crate) struct Bound {
+pub(crate) struct BoundPort {
     /// `None` for a Unix socket.
     pub(crate) address: Option<SocketAddr>,
     name: String,
@@ -34,7 +34,7 @@ impl Sockets {
     /// An address is invalid or in use.
     pub fn bind(environment: &Environment, workers: usize) -> io::Result<Self> {
         let grpc = match &environment.grpc_socket {
-            Some(path) => bind_unix(path).map_err(|error| failure(path.display(), "GRPC_UDS", &error))?,
+            Some(path) => bind_unix(path).map_err(|error| bind_error(path.display(), "GRPC_UDS", &error))?,
             None => bind(&environment.grpc, "GRPC_PORT", workers)?,
         };
         let prometheus = environment.prometheus.as_ref();
@@ -77,10 +77,10 @@ impl fmt::Display for Sockets {
     }
 }
 
-fn bind(endpoint: &Endpoint, variable: &str, threads: usize) -> io::Result<Bound> {
+fn bind(endpoint: &HostPort, variable: &str, threads: usize) -> io::Result<BoundPort> {
     let bound = resolve(endpoint).and_then(|address| sockets::bind(address, threads));
-    let (address, sockets) = bound.map_err(|error| failure(endpoint, variable, &error))?;
-    Ok(Bound {
+    let (address, sockets) = bound.map_err(|error| bind_error(endpoint, variable, &error))?;
+    Ok(BoundPort {
         address: Some(address),
         name: address.to_string(),
         sockets: sockets.into_iter().map(Socket::Tcp).collect(),
@@ -88,18 +88,18 @@ fn bind(endpoint: &Endpoint, variable: &str, threads: usize) -> io::Result<Bound
 }
 
 /// Like Go, listens on both IP versions for any wildcard address, and prefers IPv4 for a name.
-fn resolve(endpoint: &Endpoint) -> io::Result<SocketAddr> {
+fn resolve(endpoint: &HostPort) -> io::Result<SocketAddr> {
     if matches!(endpoint.host.as_str(), "" | "0.0.0.0" | "::") {
         return Ok(match sockets::probe_host(Ipv6Addr::UNSPECIFIED.into()) {
             Ok(()) => (Ipv6Addr::UNSPECIFIED, endpoint.port).into(),
             Err(_) => (Ipv4Addr::UNSPECIFIED, endpoint.port).into(),
         });
     }
-    let address = endpoint.pair().to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
+    let address = endpoint.as_tuple().to_socket_addrs()?.min_by_key(SocketAddr::is_ipv6);
     address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 
-fn bind_unix(path: &Path) -> io::Result<Bound> {
+fn bind_unix(path: &Path) -> io::Result<BoundPort> {
     // A previous process leaves its socket file behind.
     let is_socket = std::fs::symlink_metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket());
     if is_socket
@@ -109,14 +109,14 @@ fn bind_unix(path: &Path) -> io::Result<Bound> {
     }
     let socket = UnixListener::bind(path)?;
     socket.set_nonblocking(true)?;
-    Ok(Bound {
+    Ok(BoundPort {
         address: None,
         name: path.display().to_string(),
         sockets: vec![Socket::Unix(socket)],
     })
 }
 
-fn failure(address: impl fmt::Display, variable: &str, error: &io::Error) -> io::Error {
+fn bind_error(address: impl fmt::Display, variable: &str, error: &io::Error) -> io::Error {
     io::Error::new(
         error.kind(),
         format!("cannot listen on {address} ({variable}): {error}"),

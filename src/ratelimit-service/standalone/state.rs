@@ -6,9 +6,9 @@ use arc_swap::ArcSwapOption;
 
 use super::environment::Environment;
 use super::problems::Problems;
-use super::prometheus::Mapper;
+use super::prometheus::MetricMapper;
 use crate::descriptors::tree::Tree;
-use crate::envoy_stats::Stats;
+use crate::envoy_stats::EnvoyStats;
 use crate::metrics::RatelimitMetrics;
 use crate::server::tls::ServerTls;
 
@@ -21,14 +21,14 @@ pub struct Standalone {
     pub problems: Problems,
     /// Weir's own metrics of the service.
     pub metrics: Arc<RatelimitMetrics>,
-    pub(crate) stats: Arc<Stats>,
+    pub(crate) stats: Arc<EnvoyStats>,
     /// The latest valid configuration. Calls use it from the next reload of the node.
     pub(crate) tree: Arc<ArcSwapOption<Tree>>,
     pub(crate) tls: Option<Arc<ServerTls>>,
-    pub(crate) mapper: Option<Mapper>,
+    pub(crate) mapper: Option<MetricMapper>,
 }
 
-pub(super) async fn off_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work)
         .await
         .expect("loading does not panic")

@@ -8,21 +8,21 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpStream, UdpSocket};
 
-use super::environment::Statsd;
-use crate::envoy_stats::{RESPONSE_TIME, Stats};
+use super::environment::StatsdSettings;
+use crate::envoy_stats::{RESPONSE_TIME, EnvoyStats};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends the increase of each statistic since the previous flush.
-pub(crate) struct Sink<'a> {
-    settings: &'a Statsd,
+pub(crate) struct StatsdSink<'a> {
+    settings: &'a StatsdSettings,
     counters: HashMap<String, u64>,
     response_times: Vec<u64>,
     is_failing: bool,
 }
 
-impl<'a> Sink<'a> {
-    pub(crate) fn new(settings: &'a Statsd) -> Self {
+impl<'a> StatsdSink<'a> {
+    pub(crate) fn new(settings: &'a StatsdSettings) -> Self {
         Self {
             settings,
             counters: HashMap::new(),
@@ -32,7 +32,7 @@ impl<'a> Sink<'a> {
     }
 
     /// Sends `counters` and the response times of `stats`. They are dropped if the server is unreachable.
-    pub(crate) async fn flush(&mut self, counters: Vec<(String, u64)>, stats: &Stats) {
+    pub(crate) async fn flush(&mut self, counters: Vec<(String, u64)>, stats: &EnvoyStats) {
         let lines = self.lines(counters, stats.response_times().0);
         if lines.is_empty() {
             return;
@@ -85,7 +85,7 @@ impl<'a> Sink<'a> {
     }
 
     async fn send(&self, lines: &[String]) -> io::Result<()> {
-        let server = self.settings.server.pair();
+        let server = self.settings.server.as_tuple();
         if !self.settings.is_udp {
             return TcpStream::connect(server)
                 .await?

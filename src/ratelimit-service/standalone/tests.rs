@@ -6,21 +6,21 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use weir_config::{Config, ConfigError};
 use weir_core::decide::Limiter;
-use weir_core::{Significance, SyncMode};
-use weir_node::admission::OnDue;
+use weir_core::{SendThresholds, SyncMode};
+use weir_node::admission::GossipWaker;
 
 use super::config::loader::Loader;
-use super::environment::Source;
-use super::prometheus::Mapper;
+use super::environment::ConfigSource;
+use super::prometheus::MetricMapper;
 use super::*;
 use crate::decision::request_log::RequestLog;
-use crate::decision::state::Judge;
-use crate::envoy_stats::Stats;
+use crate::decision::state::Evaluator;
+use crate::envoy_stats::EnvoyStats;
 use crate::protocol::json;
 
 struct Service {
     service: Arc<Standalone>,
-    judge: Arc<Judge>,
+    judge: Arc<Evaluator>,
 }
 
 fn environment(variables: &[(&str, &str)]) -> Result<Environment, Vec<ConfigError>> {
@@ -83,11 +83,11 @@ impl Service {
         let limiter = Limiter::new(
             config.limiter_rules(),
             SyncMode::Gossip,
-            Significance::default(),
+            SendThresholds::default(),
             1024,
         );
-        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
-        let judge = Arc::new(Judge::new(
+        let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
+        let judge = Arc::new(Evaluator::new(
             Arc::new(limiter),
             on_due,
             &config,
@@ -361,9 +361,9 @@ async fn statistics_have_the_names_and_values_of_the_original() {
 
 #[test]
 fn values_from_requests_cannot_grow_the_statistics_without_bound() {
-    let stats = Stats::new(0.8);
+    let stats = EnvoyStats::new(0.8);
     for value in 0..33_000 {
-        let counters = stats.of_override("d", &[("k".to_owned(), value.to_string())]);
+        let counters = stats.for_override("d", &[("k".to_owned(), value.to_string())]);
         counters.add(crate::envoy_stats::LimitStat::TotalHits, 1);
     }
     let counters = stats.counters();
@@ -376,7 +376,7 @@ fn values_from_requests_cannot_grow_the_statistics_without_bound() {
 
 #[test]
 fn a_mapping_file_renames_and_drops_metrics() {
-    let mapper = Mapper::from_yaml(
+    let mapper = MetricMapper::from_yaml(
         r#"mappings: [{match: ".", match_type: regex, action: drop, name: dropped},
             {match: "a.*.hits", name: "a_${1}_total", labels: {user: "$1"}, timer_type: histogram}]"#,
     );
@@ -501,7 +501,7 @@ fn values_have_the_syntax_of_go_and_of_grpc() {
             ("CONFIG_TYPE", "GRPC_XDS_SOTW"),
             ("CONFIG_GRPC_XDS_SERVER_URL", url),
         ];
-        let Source::Xds(xds) = environment(&variables).unwrap().source else {
+        let ConfigSource::Xds(xds) = environment(&variables).unwrap().source else {
             unreachable!()
         };
         let socket = xds.socket.map(|path| path.display().to_string());

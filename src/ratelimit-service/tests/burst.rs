@@ -15,7 +15,7 @@ use weir_node::admission::WaitLog as _;
 use weir_telemetry::clock::wall_clock;
 
 use super::*;
-use crate::decision::envoy_counting::{Action, Demand};
+use crate::decision::envoy_counting::{CounterAction, CounterUpdate};
 
 const CALLS: usize = 30;
 /// The number of replicas, the limit, and the cost of a call.
@@ -26,7 +26,7 @@ const KEY: KeyHash = KeyHash(7);
 
 /// A replica with its own runtime, so that its calls run only when the test lets them.
 struct Replica {
-    judge: Arc<Judge>,
+    judge: Arc<Evaluator>,
     runtime: Runtime,
     replication: Replication,
     inbox: VecDeque<Vec<u8>>,
@@ -62,10 +62,10 @@ impl Replica {
         let peers: Vec<_> = (0..count).filter(|peer| *peer != index).map(member).collect();
         replication.handle_membership(&peers, now);
         limiter.set_replicas(replication.replicas());
-        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
+        let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         Self {
-            judge: Arc::new(Judge::new(limiter, on_due, config, None)),
+            judge: Arc::new(Evaluator::new(limiter, on_due, config, None)),
             runtime: runtime.enable_time().start_paused(true).build().unwrap(),
             replication,
             inbox: VecDeque::new(),
@@ -75,11 +75,11 @@ impl Replica {
 
     fn call(&mut self, cost: u64) {
         let judge = Arc::clone(&self.judge);
-        let demand = Demand {
+        let demand = CounterUpdate {
             rule: 0,
             key: KEY,
             limit: None,
-            action: Action::Add(cost),
+            action: CounterAction::Add(cost),
         };
         let is_admitted = async move {
             judge.count_each(vec![demand], None).await[0].decision.outcome == Verdict::Admitted

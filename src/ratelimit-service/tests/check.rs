@@ -242,8 +242,8 @@ async fn a_concurrency_limit_is_reported_and_the_other_limits_of_its_rule_apply(
             );
             assert_eq!(answer["remaining"], remaining);
         }
-        let response = service.ask(&about(&[descriptor(&[("all", "a")])])).await;
-        assert_eq!(said(&response), (code, vec![(code, 2, remaining)]));
+        let response = service.should_rate_limit(&request_for(&[descriptor(&[("all", "a")])])).await;
+        assert_eq!(summarize(&response), (code, vec![(code, 2, remaining)]));
     }
     let metrics = service.service.metrics();
     let reported = |after| {
@@ -454,7 +454,7 @@ async fn descriptors_report_the_lists_that_do_not_apply_to_them() {
     checked.get("/v1/check?domain=edge&entry=address:192.0.2.7").await;
     assert!(checked.problems().contains("`limits.deny` to descriptors"));
     called
-        .ask(&about(&[descriptor(&[("address", "192.0.2.7")])]))
+        .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
         .await;
     assert!(called.problems().contains("`limits.exempt` to descriptors"));
 }

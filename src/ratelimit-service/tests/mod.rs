@@ -18,10 +18,10 @@ use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use weir_config::Config;
 use weir_core::decide::Limiter;
-use weir_node::admission::{Announced, OnDue};
+use weir_node::admission::{FlushFuture, GossipWaker};
 
 use super::*;
-use crate::decision::state::Judge;
+use crate::decision::state::Evaluator;
 use crate::protocol::messages::{
     Code, Entry, RateLimitDescriptor, RateLimitOverride, RateLimitRequest, RateLimitResponse, UInt64Value,
     Unit,
@@ -50,7 +50,7 @@ struct Service {
     service: RatelimitService,
     limiter: Arc<Limiter>,
     /// One message for each time that replication was woken.
-    woken: mpsc::UnboundedReceiver<()>,
+    wakeups: mpsc::UnboundedReceiver<()>,
 }
 
 impl Service {
@@ -66,17 +66,17 @@ impl Service {
             limits.max_keys,
         );
         let limiter = Arc::new(limiter);
-        let (wake, woken) = mpsc::unbounded_channel();
-        let on_due: OnDue = Arc::new(move || {
+        let (wake, wakeups) = mpsc::unbounded_channel();
+        let on_due: GossipWaker = Arc::new(move || {
             // A test that ended hears of nothing.
             let _ = wake.send(());
-            Box::pin(std::future::ready(())) as Announced
+            Box::pin(std::future::ready(())) as FlushFuture
         });
         let service = RatelimitService::start(&config, Arc::clone(&limiter), on_due, Arc::new(|| true));
         Self {
             service: service.unwrap().unwrap(),
             limiter,
-            woken,
+            wakeups,
         }
     }
 
@@ -114,7 +114,7 @@ impl Service {
         (named.collect(), bytes.slice(bytes.len().min(5)..))
     }
 
-    async fn ask(&self, request: &RateLimitRequest) -> RateLimitResponse {
+    async fn should_rate_limit(&self, request: &RateLimitRequest) -> RateLimitResponse {
         let (fields, body) = self
             .call(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
             .await;
@@ -123,7 +123,7 @@ impl Service {
     }
 
     /// The status of a call that fails.
-    async fn fault(&self, request: &RateLimitRequest) -> (String, String) {
+    async fn call_error(&self, request: &RateLimitRequest) -> (String, String) {
         let (mut fields, _) = self
             .call(crate::api::grpc::SHOULD_RATE_LIMIT, request.encode_to_vec(), None)
             .await;
@@ -172,7 +172,7 @@ fn descriptor(entries: &[(&str, &str)]) -> RateLimitDescriptor {
     }
 }
 
-fn about(descriptors: &[RateLimitDescriptor]) -> RateLimitRequest {
+fn request_for(descriptors: &[RateLimitDescriptor]) -> RateLimitRequest {
     RateLimitRequest {
         domain: "edge".to_owned(),
         descriptors: descriptors.to_vec(),
@@ -181,7 +181,7 @@ fn about(descriptors: &[RateLimitDescriptor]) -> RateLimitRequest {
 }
 
 /// Overall, and for each descriptor whether it is over, what its limit is and what is left.
-fn said(response: &RateLimitResponse) -> (Code, Vec<(Code, u32, u32)>) {
+fn summarize(response: &RateLimitResponse) -> (Code, Vec<(Code, u32, u32)>) {
     let statuses = response.statuses.iter().map(|status| {
         let limit = status
             .current_limit
@@ -197,16 +197,16 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
     let service = Service::start(DOMAIN);
     for left in [2, 1, 0] {
         let response = service
-            .ask(&about(&[descriptor(&[("address", "192.0.2.7")])]))
+            .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
             .await;
-        assert_eq!(said(&response), (Code::Ok, vec![(Code::Ok, 3, left)]));
+        assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 3, left)]));
         let limit = response.statuses[0].current_limit.clone().unwrap();
         assert_eq!((limit.unit(), limit.name.as_str()), (Unit::Month, "per address"));
     }
     let denied = service
-        .ask(&about(&[descriptor(&[("address", "192.0.2.7")])]))
+        .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.7")])]))
         .await;
-    assert_eq!(said(&denied), (Code::OverLimit, vec![(Code::OverLimit, 3, 0)]));
+    assert_eq!(summarize(&denied), (Code::OverLimit, vec![(Code::OverLimit, 3, 0)]));
     assert!(denied.statuses[0].duration_until_reset.unwrap().seconds >= 1);
     let headers: HashMap<_, _> = denied
         .response_headers_to_add
@@ -222,9 +222,9 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
     );
     assert!(headers.contains_key("retry-after"));
     let other = service
-        .ask(&about(&[descriptor(&[("address", "192.0.2.8")])]))
+        .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.8")])]))
         .await;
-    assert_eq!(said(&other), (Code::Ok, vec![(Code::Ok, 3, 2)]));
+    assert_eq!(summarize(&other), (Code::Ok, vec![(Code::Ok, 3, 2)]));
     assert_eq!(service.outcomes(Api::Envoy), [4, 0, 1, 0, 0]);
 }
 
@@ -232,13 +232,13 @@ async fn a_descriptor_is_limited_by_the_values_of_its_entries_in_all_windows() {
 async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
     let service = Service::start(DOMAIN);
     let unlimited = service
-        .ask(&about(&[descriptor(&[("address", "192.0.2.1")])]))
+        .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.1")])]))
         .await;
-    assert_eq!(said(&unlimited), (Code::Ok, vec![(Code::Ok, 0, u32::MAX)]));
+    assert_eq!(summarize(&unlimited), (Code::Ok, vec![(Code::Ok, 0, u32::MAX)]));
     let nothing = service
-        .ask(&about(&[descriptor(&[("address", "192.0.2.9")])]))
+        .should_rate_limit(&request_for(&[descriptor(&[("address", "192.0.2.9")])]))
         .await;
-    assert_eq!(said(&nothing), (Code::OverLimit, vec![(Code::OverLimit, 0, 0)]));
+    assert_eq!(summarize(&nothing), (Code::OverLimit, vec![(Code::OverLimit, 0, 0)]));
     // By the beginning of the value; each value has a limit of its own.
     for (address, code) in [
         ("10.0.0.1", Code::Ok),
@@ -247,7 +247,7 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
     ] {
         assert_eq!(
             service
-                .ask(&about(&[descriptor(&[("address", address)])]))
+                .should_rate_limit(&request_for(&[descriptor(&[("address", address)])]))
                 .await
                 .overall_code(),
             code
@@ -260,17 +260,17 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
         &[("path", "/login")],
         &[("path", "/other"), ("address", "a")],
     ] {
-        let response = service.ask(&about(&[descriptor(entries)])).await;
-        assert_eq!(said(&response), (Code::Ok, vec![(Code::Ok, 0, 0)]), "{entries:?}");
+        let response = service.should_rate_limit(&request_for(&[descriptor(entries)])).await;
+        assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 0, 0)]), "{entries:?}");
     }
     let elsewhere = RateLimitRequest {
         domain: "other".to_owned(),
-        ..about(&[descriptor(&[("all", "")])])
+        ..request_for(&[descriptor(&[("all", "")])])
     };
-    assert_eq!(service.ask(&elsewhere).await.overall_code(), Code::Ok);
-    let nested = about(&[descriptor(&[("path", "/login"), ("address", "a")])]);
+    assert_eq!(service.should_rate_limit(&elsewhere).await.overall_code(), Code::Ok);
+    let nested = request_for(&[descriptor(&[("path", "/login"), ("address", "a")])]);
     assert_eq!(
-        said(&service.ask(&nested).await),
+        summarize(&service.should_rate_limit(&nested).await),
         (Code::Ok, vec![(Code::Ok, 2, 1)])
     );
 }
@@ -278,18 +278,18 @@ async fn the_most_specific_descriptor_decides_and_unknown_ones_pass() {
 #[tokio::test]
 async fn each_descriptor_counts_even_when_another_is_over() {
     let service = Service::start(DOMAIN);
-    let both = about(&[
+    let both = request_for(&[
         descriptor(&[("all", "")]),
         descriptor(&[("path", "/login"), ("address", "a")]),
     ]);
     for left in [(3, 1), (2, 0)] {
-        let response = service.ask(&both).await;
-        assert_eq!(said(&response).1, [(Code::Ok, 4, left.0), (Code::Ok, 2, left.1)]);
+        let response = service.should_rate_limit(&both).await;
+        assert_eq!(summarize(&response).1, [(Code::Ok, 4, left.0), (Code::Ok, 2, left.1)]);
     }
     for left in [1, 0] {
-        let response = service.ask(&both).await;
+        let response = service.should_rate_limit(&both).await;
         assert_eq!(
-            said(&response),
+            summarize(&response),
             (
                 Code::OverLimit,
                 vec![(Code::Ok, 4, left), (Code::OverLimit, 2, 0)]
@@ -306,13 +306,13 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
     ));
     let export = |id: &str| descriptor(&[("url", &format!("/api/{id}/export"))]);
     for (id, code) in [("1", Code::Ok), ("2", Code::Ok), ("3", Code::OverLimit)] {
-        assert_eq!(service.ask(&about(&[export(id)])).await.overall_code(), code);
+        assert_eq!(service.should_rate_limit(&request_for(&[export(id)])).await.overall_code(), code);
     }
     let replaced = service
-        .ask(&about(&[export("4"), descriptor(&[("vip", "")])]))
+        .should_rate_limit(&request_for(&[export("4"), descriptor(&[("vip", "")])]))
         .await;
     assert_eq!(
-        said(&replaced),
+        summarize(&replaced),
         (Code::Ok, vec![(Code::Ok, 0, 0), (Code::Ok, 9, 8)])
     );
     assert_eq!(replaced.statuses[1].current_limit.as_ref().unwrap().unit, 7);
@@ -321,12 +321,12 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
             requests_per_unit: 2,
             unit: Unit::Year.into(),
         });
-        let request = about(&[RateLimitDescriptor {
+        let request = request_for(&[RateLimitDescriptor {
             limit,
             ..descriptor(&[(key, "")])
         }]);
         for expected in [(Code::Ok, 2, 1), (Code::Ok, 2, 0), (Code::OverLimit, 2, 0)] {
-            assert_eq!(said(&service.ask(&request).await).1, [expected], "{key}");
+            assert_eq!(summarize(&service.should_rate_limit(&request).await).1, [expected], "{key}");
         }
     }
 }
@@ -334,7 +334,7 @@ async fn wildcards_options_and_limits_in_the_request_apply() {
 #[tokio::test]
 async fn a_value_that_is_not_utf8_is_limited() {
     let service = Service::start(DOMAIN);
-    let mut message = about(&[descriptor(&[("address", "10.~")])]).encode_to_vec();
+    let mut message = request_for(&[descriptor(&[("address", "10.~")])]).encode_to_vec();
     *message.last_mut().unwrap() = 0xff;
     for code in [Code::Ok, Code::OverLimit] {
         let (_, body) = service
@@ -345,7 +345,7 @@ async fn a_value_that_is_not_utf8_is_limited() {
 }
 
 #[tokio::test]
-async fn hits_are_of_the_question_or_the_descriptor_and_none_only_looks() {
+async fn hits_come_from_the_request_or_descriptor_and_zero_only_checks() {
     let service = Service::start(DOMAIN);
     let all = |hits: Option<u64>| RateLimitDescriptor {
         hits_addend: hits.map(|value| UInt64Value { value }),
@@ -353,62 +353,62 @@ async fn hits_are_of_the_question_or_the_descriptor_and_none_only_looks() {
     };
     let of_question = RateLimitRequest {
         hits_addend: 2,
-        ..about(&[all(None)])
+        ..request_for(&[all(None)])
     };
-    assert_eq!(said(&service.ask(&of_question).await).1, [(Code::Ok, 4, 2)]);
+    assert_eq!(summarize(&service.should_rate_limit(&of_question).await).1, [(Code::Ok, 4, 2)]);
     for _ in 0..2 {
         assert_eq!(
-            said(&service.ask(&about(&[all(Some(0))])).await).1,
+            summarize(&service.should_rate_limit(&request_for(&[all(Some(0))])).await).1,
             [(Code::Ok, 4, 2)]
         );
     }
     let overriding = RateLimitRequest {
         hits_addend: 9,
-        ..about(&[all(Some(2))])
+        ..request_for(&[all(Some(2))])
     };
-    assert_eq!(said(&service.ask(&overriding).await).1, [(Code::Ok, 4, 0)]);
+    assert_eq!(summarize(&service.should_rate_limit(&overriding).await).1, [(Code::Ok, 4, 0)]);
     // A check passes at exactly the limit, until a cost that does not fit has been counted.
     for (hits, code) in [(0, Code::Ok), (6_000, Code::OverLimit), (0, Code::OverLimit)] {
         assert_eq!(
-            said(&service.ask(&about(&[all(Some(hits))])).await).1,
+            summarize(&service.should_rate_limit(&request_for(&[all(Some(hits))])).await).1,
             [(code, 4, 0)]
         );
     }
 }
 
 #[tokio::test]
-async fn a_shadow_counts_and_denies_nobody() {
+async fn a_shadow_limit_counts_but_never_denies() {
     let service = Service::start(DOMAIN);
     for left in [0, 0, 0] {
-        let response = service.ask(&about(&[descriptor(&[("watched", "x")])])).await;
-        assert_eq!(said(&response), (Code::Ok, vec![(Code::Ok, 1, left)]));
+        let response = service.should_rate_limit(&request_for(&[descriptor(&[("watched", "x")])])).await;
+        assert_eq!(summarize(&response), (Code::Ok, vec![(Code::Ok, 1, left)]));
     }
     assert_eq!(service.service.metrics().snapshot().shadow_denied, 2);
     // What another descriptor denies is counted here too.
-    let denied = about(&[
+    let denied = request_for(&[
         descriptor(&[("watched", "y")]),
         descriptor(&[("address", "192.0.2.9")]),
     ]);
     assert_eq!(
-        said(&service.ask(&denied).await).1,
+        summarize(&service.should_rate_limit(&denied).await).1,
         [(Code::Ok, 1, 0), (Code::OverLimit, 0, 0)]
     );
 }
 
 #[tokio::test]
-async fn what_cannot_be_answered_is_refused_by_name_and_counts_nothing() {
+async fn an_invalid_call_is_rejected_with_a_reason_and_not_counted() {
     let service = Service::start(DOMAIN);
     let all = descriptor(&[("all", "")]);
     let no_domain = RateLimitRequest {
         domain: String::new(),
-        ..about(std::slice::from_ref(&all))
+        ..request_for(std::slice::from_ref(&all))
     };
     for (request, words) in [
         (no_domain, "missing domain"),
-        (about(&[]), "missing descriptors"),
-        (about(&vec![all.clone(); 4097]), "too many descriptors: got 4097"),
+        (request_for(&[]), "missing descriptors"),
+        (request_for(&vec![all.clone(); 4097]), "too many descriptors: got 4097"),
     ] {
-        let (status, message) = service.fault(&request).await;
+        let (status, message) = service.call_error(&request).await;
         let message = message.replace("%20", " ");
         assert!(status == "3" && message.contains(words), "{status} {message}");
     }
@@ -417,20 +417,20 @@ async fn what_cannot_be_answered_is_refused_by_name_and_counts_nothing() {
         .await;
     assert_ne!(fields["grpc-status"], "0");
     assert_eq!(service.outcomes(Api::Envoy), [0, 0, 0, 4, 0]);
-    assert_eq!(said(&service.ask(&about(&[all])).await).1, [(Code::Ok, 4, 3)]);
+    assert_eq!(summarize(&service.should_rate_limit(&request_for(&[all])).await).1, [(Code::Ok, 4, 3)]);
 }
 
 #[tokio::test]
-async fn a_question_without_rights_waits_for_them() {
+async fn a_call_without_local_tokens_waits_for_them() {
     let yaml = format!("sync: {{mode: bounded}}\nbounded: {{wait: 10s, allow_long_windows: true}}\n{DOMAIN}");
     let mut service = Service::start(&yaml);
-    let asking = about(&[descriptor(&[("all", "")])]);
+    let asking = request_for(&[descriptor(&[("all", "")])]);
     let granting = async {
         let short = loop {
             if let Some(short) = service.limiter.counters().take_wanted() {
                 break short;
             }
-            service.woken.recv().await.unwrap();
+            service.wakeups.recv().await.unwrap();
         };
         service.limiter.counters().raise_allowance(short.row, 1);
         service.limiter.waiting().rights_came(short.row, 1);
@@ -461,7 +461,7 @@ async fn a_question_without_rights_waits_for_them() {
         };
         limiter.waiting().exhausted(short.row);
     };
-    let (response, ()) = tokio::join!(service.ask(&asking), denying);
+    let (response, ()) = tokio::join!(service.should_rate_limit(&asking), denying);
     assert_eq!(response.overall_code(), Code::OverLimit);
     let snapshot = service.service.metrics().snapshot();
     assert_eq!(
@@ -478,10 +478,10 @@ async fn a_question_without_rights_waits_for_them() {
 }
 
 #[tokio::test]
-async fn whoever_has_not_the_token_learns_nothing_but_health() {
+async fn only_health_checks_succeed_without_the_token() {
     let service =
         Service::start(&DOMAIN.replace("listen: 127.0.0.1:0", "listen: 127.0.0.1:0\n  token: secret"));
-    let message = about(&[descriptor(&[("all", "")])]).encode_to_vec();
+    let message = request_for(&[descriptor(&[("all", "")])]).encode_to_vec();
     for (token, status) in [(None, "16"), (Some("secre"), "16"), (Some("secret"), "0")] {
         let (fields, _) = service
             .call(crate::api::grpc::SHOULD_RATE_LIMIT, message.clone(), token)
@@ -502,10 +502,10 @@ async fn whoever_has_not_the_token_learns_nothing_but_health() {
 }
 
 #[tokio::test]
-async fn another_configuration_comes_into_force_and_counts_stay() {
+async fn a_reload_applies_the_new_configuration_and_preserves_counts() {
     let service = Service::start(DOMAIN);
-    let all = about(&[descriptor(&[("all", "")])]);
-    assert_eq!(said(&service.ask(&all).await).1, [(Code::Ok, 4, 3)]);
+    let all = request_for(&[descriptor(&[("all", "")])]);
+    assert_eq!(summarize(&service.should_rate_limit(&all).await).1, [(Code::Ok, 4, 3)]);
     let yaml = "node_id: a\nratelimit:\n  listen: 127.0.0.1:0\n  domains:\n    - domain: edge\n      descriptors:\n        \
                 - {key: new, windows: [1/year]}\n        - {key: all, windows: [2/year]}\n";
     let config = Config::from_yaml("w.yaml", yaml).unwrap();
@@ -513,12 +513,12 @@ async fn another_configuration_comes_into_force_and_counts_stay() {
         .limiter
         .set_rules(config.limiter_rules(), weir_telemetry::clock::wall_clock());
     service.service.reload(&config);
-    assert_eq!(said(&service.ask(&all).await).1, [(Code::Ok, 2, 0)]);
-    assert_eq!(service.ask(&all).await.overall_code(), Code::OverLimit);
-    let new = about(&[descriptor(&[("new", "")])]);
-    assert_eq!(said(&service.ask(&new).await).1, [(Code::Ok, 1, 0)]);
-    let gone = about(&[descriptor(&[("address", "192.0.2.9")])]);
-    assert_eq!(service.ask(&gone).await.overall_code(), Code::Ok);
+    assert_eq!(summarize(&service.should_rate_limit(&all).await).1, [(Code::Ok, 2, 0)]);
+    assert_eq!(service.should_rate_limit(&all).await.overall_code(), Code::OverLimit);
+    let new = request_for(&[descriptor(&[("new", "")])]);
+    assert_eq!(summarize(&service.should_rate_limit(&new).await).1, [(Code::Ok, 1, 0)]);
+    let gone = request_for(&[descriptor(&[("address", "192.0.2.9")])]);
+    assert_eq!(service.should_rate_limit(&gone).await.overall_code(), Code::Ok);
 }
 
 proptest! {
@@ -538,9 +538,9 @@ async fn of_two_descriptors_of_one_rule_a_denial_is_counted_for_the_one_that_is_
     let service = Service::start(DOMAIN);
     let [fresh, full] = ["192.0.2.6", "192.0.2.7"].map(|address| descriptor(&[("address", address)]));
     for _ in 0..4 {
-        service.ask(&about(std::slice::from_ref(&full))).await;
+        service.should_rate_limit(&request_for(std::slice::from_ref(&full))).await;
     }
-    service.ask(&about(&[fresh, full])).await;
+    service.should_rate_limit(&request_for(&[fresh, full])).await;
     let denied = service.limiter.denied_keys().read(weir_core::UnixMillis(0));
     assert_eq!((denied.len(), denied[0].count), (1, 2), "{denied:?}");
     let name = service.limiter.names().name(denied[0].key).unwrap();
@@ -552,7 +552,7 @@ async fn replication_takes_in_small_counts_in_small_batches() {
     let service = Service::start(&DOMAIN.replace("[3/month, 5/year]", "[1000000/year]"));
     for call in 0..crate::decision::envoy_counting::DESCRIPTORS_PER_WAKE / 2 {
         let client = |host| descriptor(&[("address", &format!("172.16.{call}.{host}"))]);
-        service.ask(&about(&[1, 2, 3, 4].map(client))).await;
+        service.should_rate_limit(&request_for(&[1, 2, 3, 4].map(client))).await;
     }
-    assert_eq!(service.woken.len(), 2);
+    assert_eq!(service.wakeups.len(), 2);
 }

@@ -48,7 +48,7 @@ impl fmt::Display for SyncMode {
 /// What becomes of requests under a bounded rule while this replica has taken no share of their window. What
 /// peers grant is spent in any case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum WithoutShare {
+pub enum NoSharePolicy {
     /// They are denied unless peers grant rights: the promise holds.
     #[default]
     Deny,
@@ -58,7 +58,7 @@ pub enum WithoutShare {
     Local,
 }
 
-impl WithoutShare {
+impl NoSharePolicy {
     /// The mode that decides instead, if any.
     #[must_use]
     pub fn fallback(self) -> Option<SyncMode> {
@@ -70,7 +70,7 @@ impl WithoutShare {
     }
 }
 
-impl fmt::Display for WithoutShare {
+impl fmt::Display for NoSharePolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Deny => "deny",
@@ -84,7 +84,7 @@ impl fmt::Display for WithoutShare {
 /// rule are kept until their window ends, since one that came back would spend its share twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Overflow {
+pub enum OverflowPolicy {
     /// It is denied: the promise of the mode holds for every key.
     #[default]
     Deny,
@@ -92,7 +92,7 @@ pub enum Overflow {
     Allow,
 }
 
-impl FromStr for Overflow {
+impl FromStr for OverflowPolicy {
     type Err = RuleError;
     fn from_str(text: &str) -> Result<Self, RuleError> {
         match text {

@@ -18,7 +18,7 @@ pub struct NodeId(Arc<str>);
     "invalid node ID: expected 1 to {} ASCII letters, digits, `-`, `_` or `.`",
     NodeId::MAX_BYTES
 )]
-pub struct IdError;
+pub struct NodeIdError;
 
 impl NodeId {
     /// Longest node id: a Kubernetes pod name fits a DNS label of 63.
@@ -32,20 +32,20 @@ impl NodeId {
 }
 
 impl FromStr for NodeId {
-    type Err = IdError;
-    fn from_str(text: &str) -> Result<Self, IdError> {
+    type Err = NodeIdError;
+    fn from_str(text: &str) -> Result<Self, NodeIdError> {
         let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
         if (1..=Self::MAX_BYTES).contains(&text.len()) && text.bytes().all(allowed) {
             Ok(Self(text.into()))
         } else {
-            Err(IdError)
+            Err(NodeIdError)
         }
     }
 }
 
 impl TryFrom<String> for NodeId {
-    type Error = IdError;
-    fn try_from(text: String) -> Result<Self, IdError> {
+    type Error = NodeIdError;
+    fn try_from(text: String) -> Result<Self, NodeIdError> {
         text.parse()
     }
 }

@@ -8,24 +8,24 @@ use super::{RowKey, RuleId};
 /// The contents of a companion row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Companion {
+pub enum CompanionKind {
     /// Hits that were returned. Usage is the count minus the refunds.
     Refunds = b'f',
     /// The hits of all holds. Each is refunded when its response counts the actual cost in the limit's own row. For a
     /// bucket, the number of holds.
     Holds = b'h',
     /// The number of times that the holds of a key have moved to new rows.
-    Generation = b'g',
+    HoldGeneration = b'g',
     /// The limit that the last request stated. Never replicated.
-    StatedLimit = b'l',
+    RequestLimit = b'l',
     /// The level of a token bucket.
-    Level = b't',
+    BucketLevel = b't',
     /// Denials that count toward a ban.
     Denials = b'd',
     /// The end of a ban.
     Ban = b'b',
     /// The end of the last ban that was lifted.
-    Lift = b'u',
+    Unban = b'u',
     /// The hits that were served, for usage reports. No decision reads them.
     Metered = b'm',
 }
@@ -34,23 +34,23 @@ pub enum Companion {
 const PREFIX: u64 = u16::from_be_bytes(*b"w:") as u64;
 const KIND_SHIFT: u32 = 40;
 
-impl Companion {
+impl CompanionKind {
     const ALL: [Self; 9] = [
         Self::Refunds,
         Self::Holds,
-        Self::Generation,
-        Self::StatedLimit,
-        Self::Level,
+        Self::HoldGeneration,
+        Self::RequestLimit,
+        Self::BucketLevel,
         Self::Denials,
         Self::Ban,
-        Self::Lift,
+        Self::Unban,
         Self::Metered,
     ];
 
     /// Returns whether the value of a row is the maximum of the replicas' counts instead of their sum.
     #[must_use]
     pub fn is_register(self) -> bool {
-        matches!(self, Self::Level | Self::Ban | Self::Lift | Self::Generation)
+        matches!(self, Self::BucketLevel | Self::Ban | Self::Unban | Self::HoldGeneration)
     }
 }
 
@@ -58,19 +58,19 @@ impl RuleId {
     /// Returns the ID of this limit's companion rows of `kind`.
     #[doc(hidden)]
     #[must_use]
-    pub fn companion(self, kind: Companion) -> Self {
+    pub fn companion(self, kind: CompanionKind) -> Self {
         Self((PREFIX << 8 | kind as u64) << KIND_SHIFT | self.0 & ((1 << KIND_SHIFT) - 1))
     }
 
     /// Returns the contents of its rows, if they are companion rows.
     #[doc(hidden)]
     #[must_use]
-    pub fn companion_kind(self) -> Option<Companion> {
+    pub fn companion_kind(self) -> Option<CompanionKind> {
         let tag = self.0 >> KIND_SHIFT;
         if tag >> 8 != PREFIX {
             return None;
         }
-        Companion::ALL.into_iter().find(|kind| *kind as u64 == tag & 0xff)
+        CompanionKind::ALL.into_iter().find(|kind| *kind as u64 == tag & 0xff)
     }
 
     /// Returns whether its rows hold refunds, bans or bucket levels instead of the hits of a window.
@@ -84,7 +84,7 @@ impl RowKey {
     /// Returns the key of this row's companion of `kind`.
     #[doc(hidden)]
     #[must_use]
-    pub fn companion(&self, kind: Companion) -> Self {
+    pub fn companion(&self, kind: CompanionKind) -> Self {
         Self {
             rule: self.rule.companion(kind),
             ..*self
@@ -99,8 +99,8 @@ mod tests {
     #[test]
     fn companion_ids_are_the_same_in_every_build() {
         let id = RuleId(0x0102_0304_0506_0708);
-        assert_eq!(id.companion(Companion::Refunds).to_string(), "773a660405060708");
-        for kind in Companion::ALL {
+        assert_eq!(id.companion(CompanionKind::Refunds).to_string(), "773a660405060708");
+        for kind in CompanionKind::ALL {
             assert_eq!(id.companion(kind).companion_kind(), Some(kind));
         }
         assert!(!id.is_companion() && !RuleId::RESETS.is_companion());

@@ -3,22 +3,22 @@
 use std::fmt::{self, Write as _};
 
 use super::Identity;
-use crate::text::is_plain;
+use crate::text::is_safe_char;
 
 /// The default length of a client's name, in bytes. It distinguishes long paths, and keeps a table of names small.
 pub const NAME_BYTES_MAX: usize = 128;
 
 /// Takes text until its bound is reached, whole escapes at a time.
-struct Printable {
+struct EscapingWriter {
     text: String,
     bytes_max: usize,
 }
 
-impl fmt::Write for Printable {
+impl fmt::Write for EscapingWriter {
     fn write_str(&mut self, text: &str) -> fmt::Result {
         for c in text.chars() {
             let start = self.text.len();
-            if !is_plain(c) {
+            if !is_safe_char(c) {
                 self.text.extend(c.escape_default());
             } else {
                 self.text.push(c);
@@ -36,7 +36,7 @@ impl Identity<'_> {
     /// At most `bytes_max` of it, as people read it, with control characters escaped.
     #[must_use]
     pub fn printable(&self, bytes_max: usize) -> String {
-        let mut name = Printable {
+        let mut name = EscapingWriter {
             text: String::new(),
             bytes_max,
         };

@@ -18,9 +18,9 @@ use siphasher::sip128::{Hasher128 as _, SipHasher24};
 
 use crate::time::Window;
 
-pub use companion::Companion;
+pub use companion::CompanionKind;
 pub use display_name::NAME_BYTES_MAX;
-pub use query_param::{FormText, without_parameter};
+pub use query_param::{FormEncoded, without_parameter};
 
 /// Names one (rule, window length) pair: the stable hash of the rule's name, what it counts by and the
 /// period. Not of the limit or the sync mode, so that those can change without losing counts.
@@ -55,7 +55,7 @@ pub enum Identity<'a> {
     /// The value of the cookie the rule names.
     Cookie(&'a [u8]),
     /// The value of the parameter the rule names.
-    Query(FormText<'a>),
+    Query(FormEncoded<'a>),
     /// A request path.
     Path(&'a str),
     /// A request method.
@@ -115,11 +115,11 @@ impl IpPrefixes {
 /// Turns identities into [`KeyHash`]es under the cluster's identity key.
 #[derive(Clone)]
 pub struct IdentityHasher {
-    keyed: SipHasher24,
+    hasher: SipHasher24,
 }
 
 /// The key of hashes that hide nothing and need only be the same everywhere, in every version.
-pub(crate) const PUBLIC_KEY: &[u8; 16] = b"weir public hash";
+pub(crate) const FIXED_HASH_KEY: &[u8; 16] = b"weir public hash";
 
 /// Returns the value that spreads the keys of one rule and window over the counter table.
 #[must_use]
@@ -128,7 +128,7 @@ pub fn table_salt(rule: RuleId, window: Window) -> u128 {
     bytes[..8].copy_from_slice(&rule.0.to_le_bytes());
     bytes[8..16].copy_from_slice(&window.start.0.to_le_bytes());
     bytes[16..].copy_from_slice(&window.end.0.to_le_bytes());
-    SipHasher24::new_with_key(PUBLIC_KEY).hash(&bytes).as_u128()
+    SipHasher24::new_with_key(FIXED_HASH_KEY).hash(&bytes).as_u128()
 }
 
 impl IdentityHasher {
@@ -136,7 +136,7 @@ impl IdentityHasher {
     #[must_use]
     pub fn new(key: [u8; 16]) -> Self {
         Self {
-            keyed: SipHasher24::new_with_key(&key),
+            hasher: SipHasher24::new_with_key(&key),
         }
     }
 
@@ -144,27 +144,27 @@ impl IdentityHasher {
     /// different kinds never share a hash, even of equal text.
     #[must_use]
     pub fn hash(&self, identity: &Identity<'_>) -> KeyHash {
-        let mut hasher = self.keyed;
-        write(identity, &mut |bytes| hasher.write(bytes));
+        let mut hasher = self.hasher;
+        encode(identity, &mut |bytes| hasher.write(bytes));
         KeyHash(hasher.finish128().as_u128())
     }
 }
 
 /// Hands the bytes that stand for `identity` to `to`.
 #[inline]
-fn write(identity: &Identity<'_>, to: &mut impl FnMut(&[u8])) {
+fn encode(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     match identity {
-        Identity::Several(parts) => several(parts, to),
-        one => write_one(one, to),
+        Identity::Several(parts) => encode_parts(parts, sink),
+        one => encode_single(one, sink),
     }
 }
 
 /// One byte for its kind, and what it says.
 #[inline]
-fn write_one(identity: &Identity<'_>, to: &mut impl FnMut(&[u8])) {
+fn encode_single(identity: &Identity<'_>, sink: &mut impl FnMut(&[u8])) {
     let mut tagged = |kind: u8, bytes: &[u8]| {
-        to(&[kind]);
-        to(bytes);
+        sink(&[kind]);
+        sink(bytes);
     };
     match identity {
         Identity::Ip(address) => match address.to_canonical() {
@@ -180,48 +180,48 @@ fn write_one(identity: &Identity<'_>, to: &mut impl FnMut(&[u8])) {
         Identity::Network(network) => match network.network() {
             IpAddr::V4(v4) => {
                 tagged(8, &[network.prefix_len()]);
-                to(&v4.octets());
+                sink(&v4.octets());
             }
             IpAddr::V6(v6) => {
                 tagged(9, &[network.prefix_len()]);
-                to(&v6.octets());
+                sink(&v6.octets());
             }
         },
         Identity::Cookie(value) => tagged(10, value),
         Identity::Query(value) => {
-            to(&[11]);
-            value.bytes().for_each(|byte| to(&[byte]));
+            sink(&[11]);
+            value.bytes().for_each(|byte| sink(&[byte]));
         }
         Identity::Method(method) => tagged(12, method.as_bytes()),
         Identity::Consumer(name) => tagged(13, name.as_bytes()),
         Identity::Credential(hash, _) => tagged(14, *hash),
         Identity::Claim(value) => tagged(15, value.as_bytes()),
-        Identity::Descriptor(entries) => descriptor(entries, to),
+        Identity::Descriptor(entries) => encode_descriptor(entries, sink),
         // No part of several has parts.
-        Identity::Several(_) => to(&[65]),
+        Identity::Several(_) => sink(&[65]),
     }
 }
 
 /// Each text with its length, so that no two descriptors run together.
-fn descriptor(entries: &[(String, String)], to: &mut impl FnMut(&[u8])) {
-    to(&[64]);
+fn encode_descriptor(entries: &[(String, String)], sink: &mut impl FnMut(&[u8])) {
+    sink(&[64]);
     for text in entries.iter().flat_map(|(key, value)| [key, value]) {
-        to(&(text.len() as u64).to_le_bytes());
-        to(text.as_bytes());
+        sink(&(text.len() as u64).to_le_bytes());
+        sink(text.as_bytes());
     }
 }
 
 /// Each part is followed by its length: read from the end, there is one way to take the bytes apart.
-fn several(parts: &[Identity<'_>], to: &mut impl FnMut(&[u8])) {
-    to(&[65]);
+fn encode_parts(parts: &[Identity<'_>], sink: &mut impl FnMut(&[u8])) {
+    sink(&[65]);
     for part in parts {
         let mut length = 0_u64;
         let mut counted = |bytes: &[u8]| {
             length += bytes.len() as u64;
-            to(bytes);
+            sink(bytes);
         };
-        write_one(part, &mut counted);
-        to(&length.to_le_bytes());
+        encode_single(part, &mut counted);
+        sink(&length.to_le_bytes());
     }
 }
 
@@ -364,7 +364,7 @@ mod tests {
         let hasher = IdentityHasher::new([7; 16]);
         let texts = |first, second| hasher.hash(&Identity::Several(&[first, second]));
         let (path, method) = (Identity::Path, Identity::Method);
-        let query = |text| Identity::Query(FormText::parameter(text, "q").unwrap());
+        let query = |text| Identity::Query(FormEncoded::parameter(text, "q").unwrap());
         let all: HashSet<_> = [
             texts(path("/a"), path("b")),
             texts(path("/ab"), path("")),
@@ -393,9 +393,9 @@ mod tests {
         let address = hasher.hash(&Identity::Ip("192.0.2.1".parse().unwrap()));
         let reference = SipHasher24::new_with_key(b"0123456789abcdef").hash(&[1, 192, 0, 2, 1]);
         assert_eq!(address.0, reference.as_u128());
-        assert_ne!(RuleIds::new("ab", "c").of("d"), RuleIds::new("a", "bc").of("d"));
+        assert_ne!(RuleIds::new("ab", "c").id("d"), RuleIds::new("a", "bc").id("d"));
         assert_eq!(
-            RuleIds::new("per-client", "ip").of("minute").to_string(),
+            RuleIds::new("per-client", "ip").id("minute").to_string(),
             "4d44dcc91511ab60"
         );
     }

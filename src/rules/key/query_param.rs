@@ -11,9 +11,9 @@ use std::iter::from_fn;
 
 /// A text as forms encode it.
 #[derive(Clone, Copy, Debug)]
-pub struct FormText<'a>(&'a [u8]);
+pub struct FormEncoded<'a>(&'a [u8]);
 
-impl<'a> FormText<'a> {
+impl<'a> FormEncoded<'a> {
     /// The values of the parameters of `query` called `name`; those without a value are empty.
     pub fn parameters(query: &'a str, name: &'a str) -> impl Iterator<Item = Self> {
         let named = parameters(query).filter(|(found, _)| found.bytes().eq(name.bytes()));
@@ -48,15 +48,15 @@ impl<'a> FormText<'a> {
 }
 
 /// Both texts are the same once decoded.
-impl PartialEq for FormText<'_> {
+impl PartialEq for FormEncoded<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.bytes().eq(other.bytes())
     }
 }
 
-impl Eq for FormText<'_> {}
+impl Eq for FormEncoded<'_> {}
 
-impl fmt::Display for FormText<'_> {
+impl fmt::Display for FormEncoded<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes: Vec<u8> = self.bytes().collect();
         f.write_str(&String::from_utf8_lossy(&bytes))
@@ -66,19 +66,19 @@ impl fmt::Display for FormText<'_> {
 /// `query` without the parameters called `name`, the others as they were written.
 #[must_use]
 pub fn without_parameter(query: &str, name: &str) -> String {
-    let kept = query
+    let others = query
         .split('&')
         .filter(|pair| !split(pair).0.bytes().eq(name.bytes()));
-    kept.collect::<Vec<_>>().join("&")
+    others.collect::<Vec<_>>().join("&")
 }
 
-fn parameters(query: &str) -> impl Iterator<Item = (FormText<'_>, FormText<'_>)> {
+fn parameters(query: &str) -> impl Iterator<Item = (FormEncoded<'_>, FormEncoded<'_>)> {
     query.split('&').filter(|pair| !pair.is_empty()).map(split)
 }
 
-fn split(pair: &str) -> (FormText<'_>, FormText<'_>) {
+fn split(pair: &str) -> (FormEncoded<'_>, FormEncoded<'_>) {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-    (FormText(name.as_bytes()), FormText(value.as_bytes()))
+    (FormEncoded(name.as_bytes()), FormEncoded(value.as_bytes()))
 }
 
 fn hex(digit: u8) -> Option<u8> {
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn the_first_parameter_of_a_name_counts_however_it_is_written() {
-        let value = |query, name| FormText::parameter(query, name).map(|text| text.to_string());
+        let value = |query, name| FormEncoded::parameter(query, name).map(|text| text.to_string());
         assert_eq!(
             value("a=1&us%65r=b%6Fb+x&user=eve", "user").as_deref(),
             Some("bob x")
@@ -111,7 +111,7 @@ mod tests {
         #[test]
         fn reads_every_query_as_the_url_standard_does(query in "[a-c=&%+0-9é]{0,24}", name in "[a-c ]{0,2}") {
             let expected = form_urlencoded::parse(query.as_bytes()).find(|(found, _)| *found == name);
-            let found = FormText::parameter(&query, &name);
+            let found = FormEncoded::parameter(&query, &name);
             prop_assert_eq!(found.map(|text| text.to_string()), expected.map(|(_, value)| value.into_owned()));
         }
     }

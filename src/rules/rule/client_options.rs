@@ -7,9 +7,9 @@ use crate::time::Period;
 
 /// The properties of a rule that the limiter needs, and that the released [`Rule`] has no field for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RuleTraits {
+pub struct RuleProperties {
     /// Every count and name is replicated, and the previous window is kept.
-    pub reports: bool,
+    pub reports_usage: bool,
     /// The only reported period, in place of those of the windows.
     pub report_period: Option<Period>,
     /// It is a tier that counts in the windows of its rule.
@@ -21,7 +21,7 @@ pub struct RuleTraits {
 }
 
 /// The traits of rules and tiers by name. An unlisted one has the default.
-pub type TraitsByRule = HashMap<String, RuleTraits>;
+pub type PropertiesByRule = HashMap<String, RuleProperties>;
 
 /// Returns the name of `rule`, or of the rule whose tier it is.
 #[must_use]
@@ -31,7 +31,7 @@ pub fn family_name(rule: &Rule) -> &str {
 
 /// Returns whether the keys of `rule` stand for a part of the service, such as a route, instead of a client.
 #[must_use]
-pub fn counts_service(rule: &Rule) -> bool {
+pub fn has_service_key(rule: &Rule) -> bool {
     is_service_key(&rule.count_by)
 }
 

@@ -35,7 +35,7 @@ pub enum CountBy {
     /// Everyone together.
     All,
     /// Several of these at once: each combination of their values counts by itself.
-    Combination(Combination),
+    Combination(CompositeKey),
     /// The descriptor that the rate limit service is asked about; no request that is forwarded has one.
     Descriptor,
 }
@@ -44,7 +44,7 @@ pub enum CountBy {
 ///
 /// The parts are sorted by their texts, because their order is part of the identity of a rule.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Combination {
+pub struct CompositeKey {
     all: Box<[KeyPart]>,
     basic: Box<[CountBy]>,
 }
@@ -71,7 +71,7 @@ impl KeyPart {
             "group" => Ok(Self::Group),
             "client_cert" => Ok(Self::ClientCert),
             "model" => Ok(Self::Model),
-            _ => CountBy::one(text).map(Self::Basic),
+            _ => CountBy::parse_single(text).map(Self::Basic),
         }
     }
 }
@@ -87,7 +87,7 @@ impl fmt::Display for KeyPart {
     }
 }
 
-impl Combination {
+impl CompositeKey {
     /// The most parts of a key.
     pub const PARTS_MAX: usize = 4;
 
@@ -112,8 +112,8 @@ impl Combination {
                     .to_owned(),
             ));
         }
-        if let Some([twice, _]) = parts.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(RuleError(format!("duplicate key `{twice}`")));
+        if let Some([duplicate, _]) = parts.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(RuleError(format!("duplicate key `{duplicate}`")));
         }
         if parts.len() > Self::PARTS_MAX {
             let problem = format!(
@@ -187,13 +187,13 @@ impl CountBy {
             })
     }
 
-    fn one(text: &str) -> Result<Self, RuleError> {
-        let no_name = |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
+    fn parse_single(text: &str) -> Result<Self, RuleError> {
+        let invalid_name = |kind: &str, name: &str| RuleError(format!("invalid {kind} name `{name}` in `{text}`"));
         Ok(match text.split_once(':') {
-            Some(("header", name)) => Self::Header(name.parse().map_err(|_| no_name("header", name))?),
+            Some(("header", name)) => Self::Header(name.parse().map_err(|_| invalid_name("header", name))?),
             // RFC 6265 §4.1.1 has the same names for cookies as there are for headers, but in either case.
             Some(("cookie", name)) => {
-                HeaderName::from_str(name).map_err(|_| no_name("cookie", name))?;
+                HeaderName::from_str(name).map_err(|_| invalid_name("cookie", name))?;
                 Self::Cookie(name.to_owned())
             }
             Some(("query", name)) if !name.is_empty() => Self::Query(name.to_owned()),
@@ -210,17 +210,17 @@ impl CountBy {
                     Self::All,
                 ];
                 let known = plain.into_iter().find(|count_by| count_by.to_string() == text);
-                known.ok_or_else(|| unknown(text))?
+                known.ok_or_else(|| unknown_key_error(text))?
             }
         })
     }
 }
 
-fn unknown(text: &str) -> RuleError {
-    let likeness = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
+fn unknown_key_error(text: &str) -> RuleError {
+    let similarity = |name: &str| strsim::jaro_winkler(&text.to_ascii_lowercase(), name);
     let forms = [&CountBy::FORMS[..], &KeyPart::FORMS].concat();
-    let nearest = forms.iter().max_by(|a, b| likeness(a).total_cmp(&likeness(b)));
-    let nearest = nearest.filter(|name| likeness(name) > 0.7);
+    let nearest = forms.iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    let nearest = nearest.filter(|name| similarity(name) > 0.7);
     let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
     let forms = forms.join("`, `");
     RuleError(format!(
@@ -265,7 +265,7 @@ impl FromStr for CountBy {
             .collect::<Result<Vec<_>, _>>()?;
         match parts.as_slice() {
             [KeyPart::Basic(one)] => Ok(one.clone()),
-            _ => Combination::try_new(parts).map(Self::Combination),
+            _ => CompositeKey::try_new(parts).map(Self::Combination),
         }
     }
 }

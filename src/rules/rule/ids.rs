@@ -5,7 +5,7 @@ use std::hash::Hasher as _;
 use siphasher::sip::SipHasher24;
 
 use super::{Rule, family_name};
-use crate::key::{PUBLIC_KEY, RuleId};
+use crate::key::{FIXED_HASH_KEY, RuleId};
 
 /// Derives the IDs of the limits that one rule has or could have.
 #[derive(Clone, Copy, Debug)]
@@ -14,30 +14,30 @@ pub struct RuleIds(SipHasher24);
 impl RuleIds {
     /// Returns the IDs of `rule`.
     #[must_use]
-    pub fn of_rule(rule: &Rule) -> Self {
+    pub fn for_rule(rule: &Rule) -> Self {
         Self::new(&rule.name, &rule.count_by.to_string())
     }
 
     /// Returns the IDs of `rule`, or of the rule whose tier it is.
     #[must_use]
-    pub fn of_family(rule: &Rule) -> Self {
+    pub fn for_family(rule: &Rule) -> Self {
         Self::new(family_name(rule), &rule.count_by.to_string())
     }
 
     pub(crate) fn new(name: &str, count_by: &str) -> Self {
-        Self(SipHasher24::new_with_key(PUBLIC_KEY))
-            .with(name)
-            .with(count_by)
+        Self(SipHasher24::new_with_key(FIXED_HASH_KEY))
+            .append(name)
+            .append(count_by)
     }
 
     /// Returns the ID of the limit with this label, such as a period.
     #[must_use]
-    pub fn of(self, limit: &str) -> RuleId {
-        RuleId(self.with(limit).0.finish())
+    pub fn id(self, limit: &str) -> RuleId {
+        RuleId(self.append(limit).0.finish())
     }
 
     /// Each text is hashed with its length, so that no two sequences of texts run together.
-    fn with(mut self, text: &str) -> Self {
+    fn append(mut self, text: &str) -> Self {
         self.0.write(&(text.len() as u64).to_le_bytes());
         self.0.write(text.as_bytes());
         self

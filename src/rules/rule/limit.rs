@@ -87,7 +87,7 @@ impl WindowLimit {
             ))
         })?;
         let (number, unit) = split_unit(hits.trim());
-        let limit = number_of(number).and_then(Limit::try_new).ok_or_else(|| {
+        let limit = parse_number(number).and_then(Limit::try_new).ok_or_else(|| {
             let max = Limit::MAX;
             RuleError(format!(
                 "invalid hit count `{hits}` in `{text}`: expected an integer from 1 to {max}"
@@ -119,7 +119,7 @@ fn split_unit(hits: &str) -> (&str, &str) {
 }
 
 /// Reads a whole number. `_` may group its digits, and `,` those of thousands; `k` and `M` stand for thousands and millions.
-pub(super) fn number_of(text: &str) -> Option<u64> {
+pub(super) fn parse_number(text: &str) -> Option<u64> {
     let (digits, factor) = match text.strip_suffix(['k', 'K']) {
         Some(digits) => (digits, 1000),
         None => text

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::error::RuleError;
-use super::limit::{Limit, WindowLimit, number_of};
+use super::limit::{Limit, WindowLimit, parse_number};
 use crate::cluster::SyncMode;
 use crate::time::{DurationText, Period};
 
@@ -92,27 +92,27 @@ impl WindowLimit {
     pub fn with_burst(self, burst: u64) -> Result<Self, RuleError> {
         let (rate, period) = (u128::from(self.limit.hits()), self.period.nominal().as_millis());
         // Buckets refill once per millisecond.
-        let least = rate.div_ceil(period);
-        let most = (rate * SPAN_MAX.as_millis() / period).min(Limit::MAX.into());
-        if most == 0 {
+        let min = rate.div_ceil(period);
+        let max = (rate * SPAN_MAX.as_millis() / period).min(Limit::MAX.into());
+        if max == 0 {
             return Err(RuleError(format!(
                 "rate `{self}` is too low for a token bucket: expected at least one token in 31 days"
             )));
         }
-        if !(least..=most).contains(&burst.into()) {
+        if !(min..=max).contains(&burst.into()) {
             return Err(RuleError(format!(
-                "burst {burst} is out of range for rate `{self}`: expected {least} to {most}, the tokens \
+                "burst {burst} is out of range for rate `{self}`: expected {min} to {max}, the tokens \
                  of 1 ms to 31 days"
             )));
         }
-        Ok(self.of_kind(LimitKind::Bucket { burst }))
+        Ok(self.with_kind(LimitKind::Bucket { burst }))
     }
 
     /// Returns a limit of `requests` in flight.
     #[must_use]
     pub fn concurrent(requests: Limit) -> Self {
         let (limit, period) = (requests, Period::Second);
-        Self { limit, period }.of_kind(LimitKind::Concurrency)
+        Self { limit, period }.with_kind(LimitKind::Concurrency)
     }
 
     /// Returns a queue in which up to `requests_max` requests `wait`.
@@ -133,7 +133,7 @@ impl WindowLimit {
                 DurationText(wait)
             ))
         })?;
-        Ok(Self { limit, period }.of_kind(LimitKind::Queue))
+        Ok(Self { limit, period }.with_kind(LimitKind::Queue))
     }
 
     /// Returns a ban of this `duration` after this many denials.
@@ -147,16 +147,16 @@ impl WindowLimit {
                 DurationText(duration)
             )));
         }
-        Ok(self.of_kind(LimitKind::Ban { duration }))
+        Ok(self.with_kind(LimitKind::Ban { duration }))
     }
 
     /// Returns the number and the period as a plain window, such as the rate of a bucket.
     #[must_use]
     pub fn as_window(self) -> Self {
-        self.of_kind(LimitKind::Window)
+        self.with_kind(LimitKind::Window)
     }
 
-    fn of_kind(mut self, kind: LimitKind) -> Self {
+    fn with_kind(mut self, kind: LimitKind) -> Self {
         self.limit.kind = kind;
         self
     }
@@ -165,7 +165,7 @@ impl WindowLimit {
     pub(super) fn parse_any(text: &str) -> Result<Self, RuleError> {
         let text = text.trim();
         let number = |word: &str| {
-            number_of(word.trim()).ok_or_else(|| {
+            parse_number(word.trim()).ok_or_else(|| {
                 RuleError(format!(
                     "invalid number `{word}` in `{text}`: expected an integer"
                 ))

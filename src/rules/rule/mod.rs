@@ -27,18 +27,18 @@ use crate::cluster::SyncMode;
 use crate::key::{IpPrefixes, RuleId};
 use crate::time::Period;
 
-pub use client_options::{RuleTraits, TraitsByRule, counts_service, family_name};
-pub use count_by::{Combination, CountBy, KeyPart};
+pub use client_options::{RuleProperties, PropertiesByRule, has_service_key, family_name};
+pub use count_by::{CompositeKey, CountBy, KeyPart};
 pub use error::RuleError;
 pub use header_style::{HeaderSettings, HeaderStyle};
 pub use ids::RuleIds;
 pub use limit::{Hits, Limit, WindowLimit};
 pub use limit_kind::LimitKind;
 pub use money::Money;
-pub use options::{Algorithm, DeniedAnswer, FailPolicy, RuleOptions};
-pub use request_hits::{RequestHits, Statuses};
-pub use selector::Who;
-pub use token_cost::{Price, TokenCost, Tokens, is_model_match};
+pub use options::{Algorithm, DenialResponse, FailPolicy, RuleOptions};
+pub use request_hits::{RequestHits, StatusRange};
+pub use selector::Selector;
+pub use token_cost::{Price, TokenCost, LlmTokens, is_model_match};
 
 /// The windows of a rule.
 pub type Windows = SmallVec<[WindowLimit; 4]>;
@@ -57,7 +57,7 @@ pub enum RuleScope {
 
 /// What becomes of a request that lacks what a rule counts by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
-pub enum Missing {
+pub enum MissingPolicy {
     /// It counts by the client's address instead, as Kong has it.
     #[default]
     Ip,
@@ -75,13 +75,13 @@ pub struct Rule {
     /// Which requests it applies to.
     pub scope: RuleScope,
     /// Whom it applies to; empty: everybody.
-    pub only: Vec<Who>,
+    pub only: Vec<Selector>,
     /// Whom the rule applies to that it overrides; it has to name them, too. Empty: everybody.
-    pub within: Vec<Who>,
+    pub within: Vec<Selector>,
     /// Whom it spares: they count nowhere, and under no other rule of [`Rule::one_of`] either.
-    pub exempt: Vec<Who>,
+    pub exempt: Vec<Selector>,
     /// Whom it refuses.
-    pub deny: Vec<Who>,
+    pub deny: Vec<Selector>,
     /// Of the rules that share this, a request counts under the first that applies to it.
     pub one_of: Option<String>,
     /// The rule whose place it takes for those whom it applies to.
@@ -89,7 +89,7 @@ pub struct Rule {
     /// What it counts by.
     pub count_by: CountBy,
     /// What becomes of a request that lacks it.
-    pub missing: Missing,
+    pub missing: MissingPolicy,
     /// How many bits of an IPv4 address name a client, where it is not what is so for all rules.
     pub ipv4_prefix: Option<u8>,
     /// How many bits of an IPv6 address do.
@@ -118,7 +118,7 @@ impl Rule {
             one_of: None,
             overrides: None,
             count_by: CountBy::Ip,
-            missing: Missing::Ip,
+            missing: MissingPolicy::Ip,
             ipv4_prefix: None,
             ipv6_prefix: None,
             windows: windows.into_iter().collect(),
@@ -131,7 +131,7 @@ impl Rule {
     /// The identity of this rule's counters over `period`.
     #[must_use]
     pub fn id(&self, period: Period) -> RuleId {
-        RuleIds::of_rule(self).of(&period.to_string())
+        RuleIds::for_rule(self).id(&period.to_string())
     }
 
     /// Returns its fixed or sliding windows, without the other kinds of limits.
@@ -171,8 +171,8 @@ impl Rule {
     #[must_use]
     pub fn objection_to(&self, mode: SyncMode) -> Option<(&'static str, &'static str)> {
         let mut limits = self.windows.iter();
-        let of_limit = limits.find_map(|limit| limit.objection_to(mode));
-        of_limit.or_else(|| self.options.objection_to(mode))
+        let conflict = limits.find_map(|limit| limit.objection_to(mode));
+        conflict.or_else(|| self.options.objection_to(mode))
     }
 
     /// Returns the mode that decides it where the cluster's is `mode`. Gossip mode stands in where bounded mode objects.
@@ -204,10 +204,10 @@ impl Rule {
 
     /// How much of its address names a client here, where it is `general` for all rules.
     #[must_use]
-    pub fn prefixes(&self, general: IpPrefixes) -> IpPrefixes {
+    pub fn prefixes(&self, default: IpPrefixes) -> IpPrefixes {
         IpPrefixes {
-            v4: self.ipv4_prefix.unwrap_or(general.v4),
-            v6: self.ipv6_prefix.unwrap_or(general.v6),
+            v4: self.ipv4_prefix.unwrap_or(default.v4),
+            v6: self.ipv6_prefix.unwrap_or(default.v6),
         }
     }
 }
@@ -223,8 +223,8 @@ mod tests {
             mode: Some(SyncMode::Local),
             hits: Hits::try_new(2).unwrap(),
             scope: RuleScope::Routes(vec!["r".into()]),
-            only: vec![Who::Private],
-            missing: Missing::Deny,
+            only: vec![Selector::Private],
+            missing: MissingPolicy::Deny,
             ..rule.clone()
         };
         assert_eq!(rule.id(Period::Minute), changed.id(Period::Minute));

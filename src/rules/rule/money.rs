@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::limit::number_of;
+use super::limit::parse_number;
 use super::{LimitKind, Price, RuleError, WindowLimit};
 
 /// Millionths of a dollar. Displays exactly: `$200`, `$0.05`, `$0.0021`.
@@ -62,7 +62,7 @@ impl Money {
                 )
             }
         };
-        number_of(whole)?
+        parse_number(whole)?
             .checked_mul(Price::UNIT)?
             .checked_add(fraction)
             .map(Self)

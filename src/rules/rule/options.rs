@@ -7,7 +7,7 @@ use std::sync::Arc;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 
 use super::{HeaderStyle, Hits, RequestHits, Rule, RuleError};
-use crate::cluster::{Overflow, SyncMode, WithoutShare};
+use crate::cluster::{OverflowPolicy, SyncMode, NoSharePolicy};
 
 /// How a limit treats the window before the one in progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -29,7 +29,7 @@ pub struct RuleOptions {
     /// It counts and reports, and denies nobody.
     pub shadow: bool,
     /// What it answers those whom it denies.
-    pub denied: Arc<DeniedAnswer>,
+    pub denied: Arc<DenialResponse>,
     /// Which headers tell of it, where it does not leave that to the node's settings.
     pub headers: Option<HeaderStyle>,
     /// What becomes of requests that its mode cannot decide.
@@ -40,14 +40,14 @@ pub struct RuleOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FailPolicy {
     /// For requests that find no room to count in.
-    pub overflow: Option<Overflow>,
+    pub overflow: Option<OverflowPolicy>,
     /// For requests while this replica has taken no share of their window.
-    pub without_share: Option<WithoutShare>,
+    pub without_share: Option<NoSharePolicy>,
 }
 
 /// What a denied client is told. The default is what Kong's `rate-limiting` says.
 #[derive(Clone, PartialEq, Eq)]
-pub struct DeniedAnswer {
+pub struct DenialResponse {
     /// 400 to 599.
     pub status: StatusCode,
     /// What is wrong, in words.
@@ -59,7 +59,7 @@ pub struct DeniedAnswer {
 }
 
 /// Without what it says, which may be meant for few.
-impl fmt::Debug for DeniedAnswer {
+impl fmt::Debug for DenialResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DeniedAnswer")
             .field("status", &self.status)
@@ -68,7 +68,7 @@ impl fmt::Debug for DeniedAnswer {
     }
 }
 
-impl Default for DeniedAnswer {
+impl Default for DenialResponse {
     fn default() -> Self {
         Self {
             status: StatusCode::TOO_MANY_REQUESTS,
@@ -86,13 +86,13 @@ impl RuleOptions {
         if mode != SyncMode::Bounded {
             None
         } else if self.algorithm == Algorithm::Sliding {
-            let why = "bounded mode allocates tokens per fixed window and cannot account for usage in the \
+            let reason = "bounded mode allocates tokens per fixed window and cannot account for usage in the \
                  previous window";
-            Some(("algorithm", why))
+            Some(("algorithm", reason))
         } else if self.hits.is_known_later() {
-            let why = "bounded mode spends tokens before it admits a request, but this cost is known only after \
+            let reason = "bounded mode spends tokens before it admits a request, but this cost is known only after \
                  the response";
-            Some(("hits", why))
+            Some(("hits", reason))
         } else {
             None
         }
@@ -140,14 +140,14 @@ impl Rule {
         method: &Method,
         headers: &HeaderMap,
     ) -> Hits {
-        let most = smallest
+        let max = smallest
             .and_then(|hits| u32::try_from(hits).ok())
             .and_then(Hits::try_new);
-        let most = most.or_else(|| Hits::try_new(Hits::MAX)).unwrap_or(Hits::ONE);
+        let max = max.or_else(|| Hits::try_new(Hits::MAX)).unwrap_or(Hits::ONE);
         let hits = self
             .options
             .hits
-            .by_request(route.unwrap_or(self.hits), most, method, headers);
+            .by_request(route.unwrap_or(self.hits), max, method, headers);
         hits.max(route.unwrap_or(hits))
     }
 }

@@ -21,12 +21,12 @@ pub struct RequestHits {
     /// Clients do not get to see that header.
     pub hides_response_header: bool,
     /// The response statuses that count; those of any status where there are none.
-    pub statuses: Vec<Statuses>,
+    pub statuses: Vec<StatusRange>,
 }
 
 /// Response statuses: one (`401`), a class (`4xx`) or a range (`400-404`).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Statuses(RangeInclusive<u16>);
+pub struct StatusRange(RangeInclusive<u16>);
 
 impl RequestHits {
     /// Whether the cost is known only with the response.
@@ -39,14 +39,14 @@ impl RequestHits {
     #[doc(hidden)]
     #[must_use]
     pub fn selects_statuses(&self) -> bool {
-        !self.statuses.is_empty() && !self.statuses.contains(&Statuses::ALL)
+        !self.statuses.is_empty() && !self.statuses.contains(&StatusRange::ALL)
     }
 
     /// Returns the cost in `response_header`, if `headers` have it and it is a whole number.
     #[doc(hidden)]
     #[must_use]
     pub fn cost_in(&self, headers: &HeaderMap) -> Option<u64> {
-        number(headers, self.response_header.as_ref()?)
+        header_number(headers, self.response_header.as_ref()?)
     }
 
     /// The response header that clients do not get to see.
@@ -60,33 +60,33 @@ impl RequestHits {
     /// The hits of a request as it comes: `rule` unless its method or a header says otherwise, and `most` at most. What
     /// the header says is taken as the largest that the upstream could read into it; what is no number is `most`.
     #[must_use]
-    pub fn by_request(&self, rule: Hits, most: Hits, method: &Method, headers: &HeaderMap) -> Hits {
+    pub fn by_request(&self, rule: Hits, max: Hits, method: &Method, headers: &HeaderMap) -> Hits {
         let by_method = self.by_method.iter().find(|(known, _)| known == method);
-        let least = by_method.map_or(rule, |(_, hits)| *hits);
+        let min = by_method.map_or(rule, |(_, hits)| *hits);
         let lines = self.request_header.iter().flat_map(|name| headers.get_all(name));
         let parts = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b','));
-        let said = parts.map(|part| whole_number(part).unwrap_or(u64::MAX)).max();
+        let declared = parts.map(|part| parse_integer(part).unwrap_or(u64::MAX)).max();
         // What is more than can be counted is as much as can be.
-        let said = said.map(|said| u32::try_from(said).unwrap_or(u32::MAX).clamp(1, Hits::MAX));
-        let said = said.and_then(Hits::try_new).unwrap_or(least);
-        said.max(least).min(most)
+        let declared = declared.map(|declared| u32::try_from(declared).unwrap_or(u32::MAX).clamp(1, Hits::MAX));
+        let declared = declared.and_then(Hits::try_new).unwrap_or(min);
+        declared.max(min).min(max)
     }
 
     /// Like [`RequestHits::by_request`] without a limit. Returns `None` if the header is not a number.
     #[doc(hidden)]
     #[must_use]
-    pub fn stated(&self, rule: Hits, method: &Method, headers: &HeaderMap) -> Option<Hits> {
+    pub fn uncapped_cost(&self, rule: Hits, method: &Method, headers: &HeaderMap) -> Option<Hits> {
         let lines = self.request_header.iter().flat_map(|name| headers.get_all(name));
         let mut parts = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b','));
-        let most = Hits::try_new(Hits::MAX).filter(|_| parts.all(|part| whole_number(part).is_some()))?;
-        Some(self.by_request(rule, most, method, headers))
+        let max = Hits::try_new(Hits::MAX).filter(|_| parts.all(|part| parse_integer(part).is_some()))?;
+        Some(self.by_request(rule, max, method, headers))
     }
 
     /// What a request has cost that was let in for `hits`, by its response.
     #[must_use]
     pub fn by_response(&self, hits: Hits, status: StatusCode, headers: &HeaderMap) -> u64 {
         let counts =
-            self.statuses.is_empty() || self.statuses.iter().any(|some| some.0.contains(&status.as_u16()));
+            self.statuses.is_empty() || self.statuses.iter().any(|range| range.0.contains(&status.as_u16()));
         if !counts {
             return 0;
         }
@@ -96,11 +96,11 @@ impl RequestHits {
 
 /// The whole number that a header states; the last one where it is repeated. What is no number says nothing, and one
 /// beyond 64 bits is as much as there can be.
-fn number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
-    whole_number(headers.get_all(name).iter().next_back()?.as_bytes())
+fn header_number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
+    parse_integer(headers.get_all(name).iter().next_back()?.as_bytes())
 }
 
-fn whole_number(text: &[u8]) -> Option<u64> {
+fn parse_integer(text: &[u8]) -> Option<u64> {
     let text = text.trim_ascii();
     let is_number = !text.is_empty() && text.iter().all(u8::is_ascii_digit);
     is_number.then(|| {
@@ -111,13 +111,13 @@ fn whole_number(text: &[u8]) -> Option<u64> {
     })
 }
 
-impl Statuses {
+impl StatusRange {
     /// Every status. A rule with `hits.usage` counts these, so each response settles a hold.
     #[doc(hidden)]
     pub const ALL: Self = Self(100..=999);
 }
 
-impl FromStr for Statuses {
+impl FromStr for StatusRange {
     type Err = RuleError;
 
     fn from_str(text: &str) -> Result<Self, RuleError> {
@@ -140,7 +140,7 @@ impl FromStr for Statuses {
     }
 }
 
-impl fmt::Display for Statuses {
+impl fmt::Display for StatusRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (first, last) = (self.0.start(), self.0.end());
         if first == last {
@@ -184,8 +184,8 @@ mod tests {
         assert_eq!([of(Method::GET, &[]), of(Method::POST, &[])], [2, 5]);
         // A client cannot make its request cheaper: not by a small number, not by one that the upstream may read and
         // Weir cannot, and not by several.
-        let said = ["1", "0", "7", " 7 ", "50", "51", "99999999999999999999999"];
-        let costs = said.map(|said| of(Method::POST, &[said]));
+        let declared = ["1", "0", "7", " 7 ", "50", "51", "99999999999999999999999"];
+        let costs = declared.map(|declared| of(Method::POST, &[declared]));
         assert_eq!(costs, [5, 5, 7, 7, 50, 50, 50]);
         for odd in ["+7", "7.0", "7e0", "-3", "x", "", "7,"] {
             assert_eq!(of(Method::POST, &[odd]), 50, "{odd}");
@@ -222,12 +222,12 @@ mod tests {
     #[test]
     fn statuses_read_back_from_their_text_and_nonsense_is_refused() {
         for text in ["401", "4xx", "400-404", "599"] {
-            assert_eq!(text.parse::<Statuses>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<StatusRange>().unwrap().to_string(), text);
         }
         for text in [
             "", "xx", "1xx", "199", "600", "6xx", "404-400", "4x", "+40", "40", "400-", "4xx-5xx",
         ] {
-            text.parse::<Statuses>().expect_err(text);
+            text.parse::<StatusRange>().expect_err(text);
         }
     }
 }

@@ -11,10 +11,10 @@ use super::error::RuleError;
 
 /// Somebody whom a rule names.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub enum Who {
+pub enum Selector {
     /// Clients with an address in this network.
     Network(IpNet),
-    /// Clients with an address that is not of the internet: [`Who::PRIVATE`].
+    /// Clients with an address that is not of the internet: [`Selector::PRIVATE`].
     Private,
     /// One consumer.
     Consumer(String),
@@ -26,7 +26,7 @@ pub enum Who {
     Path(String),
 }
 
-impl Who {
+impl Selector {
     /// Loopback (RFC 1122, RFC 4291), private use (RFC 1918), link-local (RFC 3927, RFC 4291) and unique local (RFC 4193)
     /// addresses.
     pub const PRIVATE: [&str; 8] = [
@@ -71,20 +71,20 @@ impl Who {
                 one != other
             }
             (Self::Network(_) | Self::Private, Self::Network(_) | Self::Private) => {
-                let meets = |one: IpNet| {
+                let overlaps = |one: IpNet| {
                     other
                         .networks()
                         .any(|other| one.contains(&other) || other.contains(&one))
                 };
-                !self.networks().any(meets)
+                !self.networks().any(overlaps)
             }
             _ => false,
         }
     }
 }
 
-/// As [`Who::from_str`] reads it. The value of a header is written out: it may be a secret.
-impl fmt::Display for Who {
+/// As [`Selector::from_str`] reads it. The value of a header is written out: it may be a secret.
+impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Network(network) if network.prefix_len() == network.max_prefix_len() => {
@@ -101,7 +101,7 @@ impl fmt::Display for Who {
 }
 
 /// The same without the value of a header.
-impl fmt::Debug for Who {
+impl fmt::Debug for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Header(name, _) => write!(f, "header:{name}=(redacted)"),
@@ -110,7 +110,7 @@ impl fmt::Debug for Who {
     }
 }
 
-impl FromStr for Who {
+impl FromStr for Selector {
     type Err = RuleError;
     /// Reads an address, `ADDRESS/BITS`, `private`, `consumer:NAME`, `group:NAME`, `header:NAME=VALUE` and `path:PATH`, whose
     /// path is taken as it stands.
@@ -118,7 +118,7 @@ impl FromStr for Who {
         const FORMS: &str = "an IP address, a CIDR range (`ADDRESS/BITS`), `private`, `consumer:NAME`, `group:NAME`, \
              `claim:NAME=VALUE`, `client_cert:NAME`, `model:NAME`, `header:NAME=VALUE` or `path:PATH`";
         let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
-        let read = match text.split_once(':') {
+        let parsed = match text.split_once(':') {
             Some(("consumer", name)) => named(name).map(Self::Consumer),
             Some(("group", name)) => named(name).map(Self::Group),
             Some(("header", field)) => {
@@ -134,16 +134,16 @@ impl FromStr for Who {
             }
             Some(("path", path)) => named(path).map(Self::Path),
             _ if text == "private" => Some(Self::Private),
-            _ => network(text).map(Self::Network),
+            _ => parse_network(text).map(Self::Network),
         };
         // Nor what stands behind the name of a header where `header:` is missing.
-        let (beginning, mark) = text.split_once('=').map_or((text, ""), |(name, _)| (name, "=…"));
-        read.ok_or_else(|| RuleError(format!("invalid selector `{beginning}{mark}`: expected {FORMS}")))
+        let (prefix, ellipsis) = text.split_once('=').map_or((text, ""), |(name, _)| (name, "=…"));
+        parsed.ok_or_else(|| RuleError(format!("invalid selector `{prefix}{ellipsis}`: expected {FORMS}")))
     }
 }
 
 /// An IPv4-mapped IPv6 network is the IPv4 one (RFC 4291 §2.5.5.2).
-fn network(text: &str) -> Option<IpNet> {
+fn parse_network(text: &str) -> Option<IpNet> {
     let network = match text.parse::<IpAddr>() {
         Ok(address) => IpNet::from(address.to_canonical()),
         Err(_) => text.parse::<IpNet>().ok()?,
@@ -160,7 +160,7 @@ fn network(text: &str) -> Option<IpNet> {
 mod tests {
     use super::*;
 
-    fn who(text: &str) -> Who {
+    fn selector(text: &str) -> Selector {
         text.parse().unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
@@ -177,10 +177,10 @@ mod tests {
             "header:x-probe=a:b=c",
             "path:/healthz",
         ] {
-            assert_eq!(who(text).to_string(), text);
+            assert_eq!(selector(text).to_string(), text);
         }
-        assert_eq!(who("::ffff:10.1.2.3/104"), who("10.0.0.0/8"));
-        assert_eq!(who("10.1.2.3/8"), who("10.0.0.0/8"));
+        assert_eq!(selector("::ffff:10.1.2.3/104"), selector("10.0.0.0/8"));
+        assert_eq!(selector("10.1.2.3/8"), selector("10.0.0.0/8"));
         for text in [
             "",
             "alice",
@@ -192,18 +192,18 @@ mod tests {
             "path:",
             "10.0.0.0/33",
         ] {
-            text.parse::<Who>().expect_err(text);
+            text.parse::<Selector>().expect_err(text);
         }
-        let error = "header:x-probe-hush".parse::<Who>().unwrap_err();
+        let error = "header:x-probe-hush".parse::<Selector>().unwrap_err();
         assert!(!error.0.contains("hush"), "{error}");
     }
 
     #[test]
     fn a_network_covers_what_lies_in_it() {
-        assert!(who("10.0.0.0/8").covers(&who("10.1.0.0/16")));
-        assert!(!who("10.1.0.0/16").covers(&who("10.0.0.0/8")));
-        assert!(who("private").covers(&who("192.168.0.7")) && who("private").covers(&who("private")));
-        assert!(!who("private").covers(&who("group:a")) && !who("group:a").covers(&who("group:b")));
+        assert!(selector("10.0.0.0/8").covers(&selector("10.1.0.0/16")));
+        assert!(!selector("10.1.0.0/16").covers(&selector("10.0.0.0/8")));
+        assert!(selector("private").covers(&selector("192.168.0.7")) && selector("private").covers(&selector("private")));
+        assert!(!selector("private").covers(&selector("group:a")) && !selector("group:a").covers(&selector("group:b")));
     }
 
     #[test]
@@ -215,10 +215,10 @@ mod tests {
             ("path:/a", "path:/b"),
         ] {
             assert!(
-                who(one).excludes(&who(other)) && who(other).excludes(&who(one)),
+                selector(one).excludes(&selector(other)) && selector(other).excludes(&selector(one)),
                 "{one} {other}"
             );
-            assert!(!who(one).excludes(&who(one)), "{one}");
+            assert!(!selector(one).excludes(&selector(one)), "{one}");
         }
         for (one, other) in [
             ("10.0.0.0/8", "10.1.0.0/16"),
@@ -228,7 +228,7 @@ mod tests {
             ("header:x=a", "header:x=b"),
         ] {
             assert!(
-                !who(one).excludes(&who(other)) && !who(other).excludes(&who(one)),
+                !selector(one).excludes(&selector(other)) && !selector(other).excludes(&selector(one)),
                 "{one} {other}"
             );
         }

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 /// The tokens of one request. No token is in two fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Tokens {
+pub struct LlmTokens {
     /// Input that was neither read from nor written to the prompt cache.
     pub input: u64,
     /// Input that was read from the prompt cache.
@@ -49,15 +49,15 @@ impl TokenCost {
     /// Returns the hits for the tokens of each model in one request, and a model that has no price of its own.
     /// The sum is rounded up once, so that no request with a price is free.
     #[must_use]
-    pub fn hits<'p>(&self, parts: &'p [(String, Tokens)]) -> (u64, Option<&'p str>) {
+    pub fn hits<'p>(&self, parts: &'p [(String, LlmTokens)]) -> (u64, Option<&'p str>) {
         let (mut millionths, mut unpriced) = (0_u128, None);
         for (model, tokens) in parts {
-            let (price, is_own) = match self {
+            let (price, is_exact) = match self {
                 Self::Count => (Price::COUNT, true),
-                Self::Priced(prices) => price_of(prices, model),
+                Self::Priced(prices) => find_price(prices, model),
             };
-            millionths = millionths.saturating_add(price.of(*tokens));
-            unpriced = unpriced.or((!is_own).then_some(model.as_str()));
+            millionths = millionths.saturating_add(price.cost(*tokens));
+            unpriced = unpriced.or((!is_exact).then_some(model.as_str()));
         }
         let hits = millionths.div_ceil(Price::UNIT.into());
         (u64::try_from(hits).unwrap_or(u64::MAX), unpriced)
@@ -73,7 +73,7 @@ pub fn is_model_match(pattern: &str, model: &str) -> bool {
 }
 
 /// Returns the price of the longest prefix of `model`, or else the highest of each kind, and whether it is meant for that model.
-fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
+fn find_price(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
     let mut pattern = String::new();
     let mut splits = (0..=model.len())
         .rev()
@@ -87,7 +87,7 @@ fn price_of(prices: &BTreeMap<String, Price>, model: &str) -> (Price, bool) {
             (price, None) => Some((*price?, false)),
         }
     });
-    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::highest), false))
+    known.unwrap_or_else(|| (prices.values().fold(Price::default(), Price::max_each), false))
 }
 
 /// Returns whether `suffix` is empty or names a snapshot, such as `-2026-01-01` or `-001`. `-5` and `-pro` name other models.
@@ -109,7 +109,7 @@ impl Price {
         output: Self::UNIT,
     };
 
-    fn highest(self, other: &Self) -> Self {
+    fn max_each(self, other: &Self) -> Self {
         Self {
             input: self.input.max(other.input),
             cache_read: self.cache_read.max(other.cache_read),
@@ -119,7 +119,7 @@ impl Price {
     }
 
     /// Returns millionths of a hit.
-    fn of(self, tokens: Tokens) -> u128 {
+    fn cost(self, tokens: LlmTokens) -> u128 {
         let parts = [
             (tokens.input, self.input),
             (tokens.cache_read, self.cache_read),
@@ -135,8 +135,8 @@ impl Price {
 mod tests {
     use super::*;
 
-    fn tokens([input, cache_read, cache_write, output]: [u64; 4]) -> Tokens {
-        Tokens {
+    fn tokens([input, cache_read, cache_write, output]: [u64; 4]) -> LlmTokens {
+        LlmTokens {
             input,
             cache_read,
             cache_write,

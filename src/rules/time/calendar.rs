@@ -20,7 +20,7 @@ use crate::rule::RuleError;
 
 /// The first byte of a packed billing period.
 const TAG: u8 = 0xca;
-const FROM: &str = "-from-";
+const START_DAY_MARKER: &str = "-from-";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Unit {
@@ -32,14 +32,14 @@ enum Unit {
 
 /// A period whose windows start at local midnight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Calendar {
+pub(super) struct BillingPeriod {
     unit: Unit,
     /// The day on which a month starts, from 1 to 31; 1 for other units.
     first_day: i8,
     zone: Zone,
 }
 
-impl Calendar {
+impl BillingPeriod {
     pub(super) const WEEK: Self = Self::utc(Unit::Week);
     pub(super) const MONTH: Self = Self::utc(Unit::Month);
     pub(super) const YEAR: Self = Self::utc(Unit::Year);
@@ -84,14 +84,14 @@ impl Calendar {
 
     /// Whether `text` has a time zone or a start day.
     pub(super) fn is_qualified(text: &str) -> bool {
-        text.contains('@') || text.contains(FROM)
+        text.contains('@') || text.contains(START_DAY_MARKER)
     }
 
     /// Parses `UNIT[-from-DAY][@ZONE]`.
     pub(super) fn parse(text: &str) -> Result<Self, RuleError> {
         let invalid = |problem: &str| RuleError(format!("invalid period `{text}`: {problem}"));
         let (rest, zone) = text.split_once('@').unwrap_or((text, "UTC"));
-        let (unit, day) = match rest.split_once(FROM) {
+        let (unit, day) = match rest.split_once(START_DAY_MARKER) {
             Some((unit, day)) => (unit, Some(day)),
             None => (rest, None),
         };
@@ -117,7 +117,7 @@ impl Calendar {
         Ok(Self {
             unit,
             first_day,
-            zone: Zone::named(zone)?,
+            zone: Zone::from_name(zone)?,
         })
     }
 
@@ -192,13 +192,13 @@ impl Calendar {
 
     /// The start of `date`, but not before the Unix epoch.
     fn midnight(self, date: Date) -> Option<UnixMillis> {
-        let millis = self.zone.start_of(date)?.as_millisecond();
+        let millis = self.zone.start_of_day(date)?.as_millisecond();
         Some(UnixMillis(u64::try_from(millis).unwrap_or(0)))
     }
 }
 
 /// The canonical text. It is part of a rule's ID, so it must never change.
-impl fmt::Display for Calendar {
+impl fmt::Display for BillingPeriod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.unit {
             Unit::Day => "day",
@@ -207,7 +207,7 @@ impl fmt::Display for Calendar {
             Unit::Year => "year",
         })?;
         if self.first_day != 1 {
-            write!(f, "{FROM}{}", self.first_day)?;
+            write!(f, "{START_DAY_MARKER}{}", self.first_day)?;
         }
         if self.zone != Zone::UTC {
             write!(f, "@{}", self.zone.name())?;

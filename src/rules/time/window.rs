@@ -8,7 +8,7 @@ use std::num::NonZeroU64;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::calendar::Calendar;
+use super::calendar::BillingPeriod;
 use super::instant::UnixMillis;
 use crate::rule::RuleError;
 
@@ -85,15 +85,15 @@ impl Period {
     #[must_use]
     pub fn window_at(self, at: UnixMillis) -> Window {
         match self {
-            Self::Second => aligned(at, SECOND),
-            Self::Minute => aligned(at, MINUTE),
-            Self::Hour => aligned(at, HOUR),
-            Self::Day => aligned(at, DAY),
-            Self::Month => Calendar::MONTH.window_at(at),
-            Self::Year => Calendar::YEAR.window_at(at),
-            Self::Every(length) => match Calendar::unpack(self) {
+            Self::Second => aligned_window(at, SECOND),
+            Self::Minute => aligned_window(at, MINUTE),
+            Self::Hour => aligned_window(at, HOUR),
+            Self::Day => aligned_window(at, DAY),
+            Self::Month => BillingPeriod::MONTH.window_at(at),
+            Self::Year => BillingPeriod::YEAR.window_at(at),
+            Self::Every(length) => match BillingPeriod::unpack(self) {
                 Some(calendar) => calendar.window_at(at),
-                None => aligned(at, length.get()),
+                None => aligned_window(at, length.get()),
             },
         }
     }
@@ -102,20 +102,20 @@ impl Period {
     /// `week`, `day@Asia/Tokyo` or `month-from-15@Europe/Berlin`.
     #[must_use]
     pub fn is_billing(self) -> bool {
-        Calendar::unpack(self).is_some()
+        BillingPeriod::unpack(self).is_some()
     }
 
     /// This period without its time zone and start day: `month` for `month-from-15@Europe/Berlin`.
     #[inline]
     #[must_use]
     pub fn unqualified(self) -> Self {
-        Calendar::unpack(self).map_or(self, Calendar::unqualified)
+        BillingPeriod::unpack(self).map_or(self, BillingPeriod::unqualified)
     }
 
     /// A hash of the time zone's rules, or `None` in UTC. Nodes with different hashes may disagree on window boundaries.
     #[must_use]
     pub fn zone_fingerprint(self) -> Option<u64> {
-        Calendar::unpack(self)?.zone_fingerprint()
+        BillingPeriod::unpack(self)?.zone_fingerprint()
     }
 
     /// The window that ends where `window`, one of this period, starts. The first of all is its own.
@@ -134,7 +134,7 @@ impl Period {
             Self::Day => DAY,
             Self::Month => 30 * DAY,
             Self::Year => 365 * DAY,
-            Self::Every(length) => match Calendar::unpack(self) {
+            Self::Every(length) => match BillingPeriod::unpack(self) {
                 Some(calendar) => return calendar.nominal(),
                 None => length.get(),
             },
@@ -156,7 +156,7 @@ impl fmt::Display for Period {
         if let Some((name, _)) = UNITS.iter().find(|(_, unit)| unit == self) {
             return f.write_str(name);
         }
-        if let Some(calendar) = Calendar::unpack(*self) {
+        if let Some(calendar) = BillingPeriod::unpack(*self) {
             return calendar.fmt(f);
         }
         DurationText(self.nominal()).fmt(f)
@@ -190,11 +190,11 @@ impl FromStr for Period {
     /// Reads a calendar unit (`second` to `year`, or short for one: `s`, `min`, `h`) or a duration (`10s`, `1m30s`, `100ms`).
     /// `day`, `week`, `month` and `year` take a time zone, and `month` a start day: `month-from-15@Europe/Berlin`.
     fn from_str(text: &str) -> Result<Self, RuleError> {
-        if Calendar::is_qualified(text) {
-            return Calendar::parse(text).map(Calendar::pack);
+        if BillingPeriod::is_qualified(text) {
+            return BillingPeriod::parse(text).map(BillingPeriod::pack);
         }
         if text.starts_with(|c: char| c.is_ascii_digit()) {
-            return duration(text);
+            return parse_length(text);
         }
         let lower = text.to_ascii_lowercase();
         let singular = lower
@@ -212,18 +212,18 @@ impl FromStr for Period {
                 let problem = format!("ambiguous period `{text}`: use `minute` or `month`");
                 return Err(RuleError(problem));
             }
-            "w" | "wk" | "week" => return Ok(Calendar::WEEK.pack()),
+            "w" | "wk" | "week" => return Ok(BillingPeriod::WEEK.pack()),
             _ => {}
         }
         if let Some((_, unit)) = UNITS.iter().find(|(name, _)| *name == singular) {
             return Ok(*unit);
         }
-        let likeness = |name: &str| strsim::jaro_winkler(&lower, name);
+        let similarity = |name: &str| strsim::jaro_winkler(&lower, name);
         let names = || UNITS.iter().map(|(name, _)| *name).chain(["week"]);
         let nearest = names()
             .find(|name| !lower.is_empty() && name.starts_with(&lower))
-            .or_else(|| names().max_by(|a, b| likeness(a).total_cmp(&likeness(b))))
-            .filter(|name| likeness(name) > 0.7);
+            .or_else(|| names().max_by(|a, b| similarity(a).total_cmp(&similarity(b))))
+            .filter(|name| similarity(name) > 0.7);
         let hint = nearest.map_or(String::new(), |name| format!("; did you mean `{name}`?"));
         Err(RuleError(format!(
             "unknown period `{text}`: expected `second`, `minute`, `hour`, `day`, `week`, `month`, `year` \
@@ -232,7 +232,7 @@ impl FromStr for Period {
     }
 }
 
-fn duration(text: &str) -> Result<Period, RuleError> {
+fn parse_length(text: &str) -> Result<Period, RuleError> {
     // humantime takes a month for 30.44 days, which nobody means.
     let calendar = text.split(|c: char| !c.is_ascii_alphabetic()).find(|unit| {
         *unit == "M" || *unit == "y" || *unit == "yr" || unit.starts_with("mon") || unit.starts_with("year")
@@ -254,7 +254,7 @@ fn duration(text: &str) -> Result<Period, RuleError> {
     })
 }
 
-fn aligned(at: UnixMillis, length: u64) -> Window {
+fn aligned_window(at: UnixMillis, length: u64) -> Window {
     let start = at.0 - at.0 % length;
     Window {
         start: UnixMillis(start),

@@ -17,42 +17,42 @@ use weir_core::{RowKey, UnixMillis};
 
 /// One admission, or a part of it: hits of one row.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Admission {
+pub(crate) struct RowAdmission {
     pub(crate) row: RowKey,
     pub(crate) limit: u64,
     pub(crate) hits: u64,
     /// Decided as bounded.
     pub(crate) is_bounded: bool,
     /// By a node that started after the last switch.
-    pub(crate) by_newcomer: bool,
+    pub(crate) is_by_new_node: bool,
 }
 
 /// What was admitted of one row.
 #[derive(Clone, Copy, Debug, Default)]
-struct Judged {
+struct RowTotals {
     bounded: u64,
-    free: u64,
+    unbounded: u64,
     is_exempt: bool,
 }
 
 /// Sums up admissions.
 #[derive(Debug, Default)]
-pub(crate) struct Promise {
-    rows: BTreeMap<RowKey, Judged>,
+pub(crate) struct LimitChecker {
+    rows: BTreeMap<RowKey, RowTotals>,
     /// Windows that start later may be decided by other modes.
-    away_from: Option<UnixMillis>,
+    unbounded_from: Option<UnixMillis>,
     /// Windows that start later are to be decided as bounded, by whoever has heard of it.
     bounded_from: Option<UnixMillis>,
     /// Admissions judged.
-    pub(crate) judged: u64,
+    pub(crate) checked: u64,
     /// Rows that came to exactly their limit.
-    pub(crate) filled: u64,
+    pub(crate) rows_at_limit: u64,
 }
 
-impl Promise {
+impl LimitChecker {
     /// The cluster is switched away from bounded mode at `now`, by the clock of whom that was asked of.
     pub(crate) fn switched_away(&mut self, now: UnixMillis) {
-        self.away_from.get_or_insert(now);
+        self.unbounded_from.get_or_insert(now);
     }
 
     /// The cluster is switched to bounded mode, for windows that start after `from`.
@@ -61,32 +61,32 @@ impl Promise {
     }
 
     /// Judges an admission.
-    pub(crate) fn admitted(&mut self, admission: &Admission) -> Result<(), String> {
-        let Admission { row, limit, hits, .. } = *admission;
-        let judged = self.rows.entry(row).or_default();
+    pub(crate) fn check(&mut self, admission: &RowAdmission) -> Result<(), String> {
+        let RowAdmission { row, limit, hits, .. } = *admission;
+        let totals = self.rows.entry(row).or_default();
         if admission.is_bounded {
-            judged.bounded += hits;
+            totals.bounded += hits;
         } else {
-            judged.free += hits;
-            let after_switch = self.away_from.is_some_and(|from| row.window.start > from);
+            totals.unbounded += hits;
+            let after_switch = self.unbounded_from.is_some_and(|from| row.window.start > from);
             let before_switch = self.bounded_from.is_some_and(|from| row.window.start <= from);
-            judged.is_exempt |= admission.by_newcomer || after_switch || before_switch;
+            totals.is_exempt |= admission.is_by_new_node || after_switch || before_switch;
         }
-        if judged.bounded == 0 || judged.is_exempt {
+        if totals.bounded == 0 || totals.is_exempt {
             return Ok(());
         }
-        self.judged += 1;
-        let admitted = judged.bounded + judged.free;
-        self.filled += u64::from(admitted == limit);
+        self.checked += 1;
+        let admitted = totals.bounded + totals.unbounded;
+        self.rows_at_limit += u64::from(admitted == limit);
         if admitted > limit {
-            return Err(format!("{admitted} of {limit} admitted of {row:?} ({judged:?})"));
+            return Err(format!("{admitted} of {limit} admitted of {row:?} ({totals:?})"));
         }
         Ok(())
     }
 
     /// What was admitted of `row` so far, if it is judged and nobody decided it by another mode.
     pub(crate) fn spent(&self, row: &RowKey) -> Option<u64> {
-        let judged = self.rows.get(row).copied().unwrap_or_default();
-        (judged.free == 0).then_some(judged.bounded)
+        let totals = self.rows.get(row).copied().unwrap_or_default();
+        (totals.unbounded == 0).then_some(totals.bounded)
     }
 }

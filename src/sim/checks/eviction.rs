@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use weir_core::gossip::Kept;
+use weir_core::gossip::StateSizes;
 use weir_core::gossip::codec::{Body, Version, decode};
 use weir_core::replica::ReplicaId;
 use weir_core::table::RowRef;
@@ -29,22 +29,22 @@ type GroupKey = (RuleId, Window);
 
 /// A row that an event named, with the count that a frame claimed for it, if it was one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Touched {
+pub(crate) struct TouchedRow {
     pub(crate) row: RowKey,
     pub(crate) claimed: Option<u64>,
 }
 
 /// One tenancy of a row in a node's table.
 #[derive(Clone, Copy, Debug)]
-struct Tenancy {
+struct TableEntry {
     row: RowRef,
     /// What the peers' sum may have begun with.
-    allowance: u64,
+    inherited_max: u64,
 }
 
 /// A row as its owner released it.
 #[derive(Clone, Debug)]
-pub(crate) struct Released {
+pub(crate) struct PublishedRow {
     pub(crate) subject: ReplicaId,
     pub(crate) row: RowKey,
     pub(crate) count: u64,
@@ -52,43 +52,43 @@ pub(crate) struct Released {
 
 /// What is known of one life of one node.
 #[derive(Debug, Default)]
-pub(crate) struct Life {
-    tenancies: BTreeMap<RowKey, Tenancy>,
+pub(crate) struct ReplicaHistory {
+    entries: BTreeMap<RowKey, TableEntry>,
     totals: BTreeMap<RowKey, u64>,
-    highest: BTreeMap<GroupKey, u64>,
+    group_max: BTreeMap<GroupKey, u64>,
     evictions: u64,
     /// Rows that it has evicted, or refused while it evicted others.
-    lost: BTreeSet<RowKey>,
+    lost_rows: BTreeSet<RowKey>,
     /// Its log, as it sent it.
-    pub(crate) log: BTreeMap<Version, Vec<Released>>,
-    own_released: BTreeMap<RowKey, u64>,
+    pub(crate) log: BTreeMap<Version, Vec<PublishedRow>>,
+    own_published: BTreeMap<RowKey, u64>,
     is_hostile: bool,
 }
 
 /// Follows every life of every node.
 #[derive(Debug, Default)]
-pub(crate) struct Judge {
-    lives: BTreeMap<ReplicaId, Life>,
+pub(crate) struct TableChecker {
+    histories: BTreeMap<ReplicaId, ReplicaHistory>,
 }
 
-impl Judge {
+impl TableChecker {
     /// What is known of a replica.
-    pub(crate) fn life(&self, replica: &ReplicaId) -> Option<&Life> {
-        self.lives.get(replica)
+    pub(crate) fn history(&self, replica: &ReplicaId) -> Option<&ReplicaHistory> {
+        self.histories.get(replica)
     }
 
     /// What `replica` says is not judged.
-    pub(crate) fn distrust(&mut self, replica: &ReplicaId) {
-        self.lives.entry(replica.clone()).or_default().is_hostile = true;
+    pub(crate) fn mark_hostile(&mut self, replica: &ReplicaId) {
+        self.histories.entry(replica.clone()).or_default().is_hostile = true;
     }
 
-    /// The rows that a frame names, for [`Judge::after`].
-    pub(crate) fn rows_of(frame: &[u8]) -> Vec<Touched> {
+    /// The rows that a frame names, for [`TableChecker::check_event`].
+    pub(crate) fn touched_rows(frame: &[u8]) -> Vec<TouchedRow> {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return Vec::new();
         };
         let rows = deltas.into_iter().flat_map(|delta| delta.rows);
-        rows.map(|row| Touched {
+        rows.map(|row| TouchedRow {
             row: row.key,
             claimed: Some(row.count),
         })
@@ -96,24 +96,24 @@ impl Judge {
     }
 
     /// `sender` sent a frame: what it says of its own log is released.
-    pub(crate) fn sent(&mut self, sender: &ReplicaId, frame: &[u8]) {
+    pub(crate) fn record_sent(&mut self, sender: &ReplicaId, frame: &[u8]) {
         let Ok(Body::Deltas(deltas)) = decode(frame).map(|frame| frame.body) else {
             return;
         };
-        let life = self.lives.entry(sender.clone()).or_default();
+        let history = self.histories.entry(sender.clone()).or_default();
         for delta in deltas.into_iter().filter(|delta| delta.log == *sender) {
             for row in delta.rows {
                 let subject = row.subject.unwrap_or_else(|| sender.clone());
                 if subject == *sender {
-                    let released = life.own_released.entry(row.key).or_default();
+                    let released = history.own_published.entry(row.key).or_default();
                     *released = (*released).max(row.count);
                 }
-                let here = life.log.entry(row.version).or_default();
-                let same = |r: &&mut Released| r.subject == subject && r.row == row.key;
+                let here = history.log.entry(row.version).or_default();
+                let same = |r: &&mut PublishedRow| r.subject == subject && r.row == row.key;
                 match here.iter_mut().find(same) {
                     // A repair may carry a newer count at the same place; the place promises the first.
                     Some(known) => known.count = known.count.min(row.count),
-                    None => here.push(Released {
+                    None => here.push(PublishedRow {
                         subject,
                         row: row.key,
                         count: row.count,
@@ -124,26 +124,26 @@ impl Judge {
     }
 
     /// An event on `node` is over at virtual time `now`; `touched` are the rows it may have changed.
-    pub(crate) fn after(
+    pub(crate) fn check_event(
         &mut self,
         node: &Node,
         oracle: &Oracle,
-        touched: &[Touched],
+        touched: &[TouchedRow],
         now: Duration,
     ) -> Result<(), String> {
         let evictions = node.limiter.counters().stats().evicted;
-        let life = self.lives.entry(node.replica.clone()).or_default();
-        if evictions > life.evictions {
-            life.evictions = evictions;
-            life.note_evictions(node);
+        let history = self.histories.entry(node.replica.clone()).or_default();
+        if evictions > history.evictions {
+            history.evictions = evictions;
+            history.record_evictions(node);
             // What was made and evicted within the event was never seen: what it stood at, at most.
             for touched in touched {
                 if let Some(claimed) = touched.claimed
                     && node.limiter.counters().find(&touched.row).is_none()
                 {
-                    life.lost.insert(touched.row);
-                    let highest = life.highest.entry(group_of(&touched.row)).or_default();
-                    *highest = highest.saturating_add(claimed);
+                    history.lost_rows.insert(touched.row);
+                    let group_max = history.group_max.entry(group_of(&touched.row)).or_default();
+                    *group_max = group_max.saturating_add(claimed);
                 }
             }
         }
@@ -155,7 +155,7 @@ impl Judge {
 
     /// Returns whether any node has evicted `row`. It then passes its positions in logs on as empty.
     pub(crate) fn was_evicted(&self, row: &RowKey) -> bool {
-        self.lives.values().any(|life| life.lost.contains(row))
+        self.histories.values().any(|history| history.lost_rows.contains(row))
     }
 
     fn check_row(&mut self, node: &Node, oracle: &Oracle, row: &RowKey, now: Duration) -> Result<(), String> {
@@ -170,9 +170,9 @@ impl Judge {
         let mut held = 0_u64;
         for (replica, count) in node.replication.counts(found) {
             let truth = oracle.admitted_by(row, &replica);
-            let life = self.lives.get(&replica);
-            let inherits = view.mode == Some(SyncMode::Local) && life.is_some_and(|life| life.evictions > 0);
-            if life.is_some_and(|life| !life.is_hostile) && !inherits && count > truth {
+            let history = self.histories.get(&replica);
+            let inherits = view.mode == Some(SyncMode::Local) && history.is_some_and(|history| history.evictions > 0);
+            if history.is_some_and(|history| !history.is_hostile) && !inherits && count > truth {
                 return Err(format!(
                     "{me} holds {count} of {replica} on {row:?}, which admitted {truth}"
                 ));
@@ -186,63 +186,63 @@ impl Judge {
             // count behind. Nothing is decided by them any more.
             return Ok(());
         }
-        let Some(life) = self.lives.get_mut(me) else {
+        let Some(history) = self.histories.get_mut(me) else {
             return Ok(());
         };
-        let tenancy = life.settle(row, found);
-        if view.peers > held.saturating_add(tenancy.allowance) {
-            let allowance = tenancy.allowance;
+        let entry = history.current_entry(row, found);
+        if view.peers > held.saturating_add(entry.inherited_max) {
+            let inherited_max = entry.inherited_max;
             return Err(format!(
-                "{me} counts {} for its peers on {row:?}, holds {held} and began with at most {allowance}",
+                "{me} counts {} for its peers on {row:?}, holds {held} and began with at most {inherited_max}",
                 view.peers
             ));
         }
-        let released = life.own_released.get(row).copied().unwrap_or(0);
-        if view.own < released && !life.lost.contains(row) {
+        let released = history.own_published.get(row).copied().unwrap_or(0);
+        if view.own < released && !history.lost_rows.contains(row) {
             return Err(format!(
                 "{me} released {released} of {row:?} and counts {}",
                 view.own
             ));
         }
         let total = view.own.saturating_add(view.peers);
-        let before = life.totals.insert(*row, total).unwrap_or_default();
+        let before = history.totals.insert(*row, total).unwrap_or_default();
         if total < before {
             return Err(format!("{me} counted {before} of {row:?} and now {total}"));
         }
-        let highest = life.highest.entry(group_of(row)).or_default();
-        *highest = (*highest).max(total);
+        let group_max = history.group_max.entry(group_of(row)).or_default();
+        *group_max = (*group_max).max(total);
         Ok(())
     }
 }
 
-impl Life {
+impl ReplicaHistory {
     /// Records the rows of this life that are gone from the table.
-    fn note_evictions(&mut self, node: &Node) {
+    fn record_evictions(&mut self, node: &Node) {
         let counters = node.limiter.counters();
         let gone = self
-            .tenancies
-            .extract_if(.., |_, tenancy| counters.view(tenancy.row).is_none());
-        self.lost.extend(gone.map(|(row, _)| row));
+            .entries
+            .extract_if(.., |_, entry| counters.view(entry.row).is_none());
+        self.lost_rows.extend(gone.map(|(row, _)| row));
     }
 
     /// The present tenancy of a row, begun now if it is not the one known.
-    fn settle(&mut self, row: &RowKey, found: RowRef) -> &mut Tenancy {
-        let allowance = if self.evictions > 0 {
+    fn current_entry(&mut self, row: &RowKey, found: RowRef) -> &mut TableEntry {
+        let inherited_max = if self.evictions > 0 {
             // Large counts are rounded up.
-            let highest = self.highest.get(&group_of(row)).copied().unwrap_or(0);
-            highest.saturating_add(highest / 1_024)
+            let group_max = self.group_max.get(&group_of(row)).copied().unwrap_or(0);
+            group_max.saturating_add(group_max / 1_024)
         } else {
             0
         };
-        let fresh = Tenancy {
+        let fresh = TableEntry {
             row: found,
-            allowance,
+            inherited_max,
         };
-        let tenancy = self.tenancies.entry(*row).or_insert(fresh);
-        if tenancy.row != found {
-            *tenancy = fresh;
+        let entry = self.entries.entry(*row).or_insert(fresh);
+        if entry.row != found {
+            *entry = fresh;
         }
-        tenancy
+        entry
     }
 }
 
@@ -255,11 +255,11 @@ const LOG_MIN: usize = 1_024;
 
 /// Says what of `kept` is out of proportion to a table of `capacity` rows and `replicas` nodes up or only
 /// just gone, where peers have `made_up` so many more.
-pub(crate) fn check_kept(
-    kept: &Kept,
+pub(crate) fn check_memory(
+    kept: &StateSizes,
     capacity: usize,
     replicas: usize,
-    made_up: usize,
+    forged: usize,
 ) -> Result<(), String> {
     // A table has up to three slots a row, and an evicted row is known until its slot has a new one.
     let slots = (capacity + capacity / 2).next_power_of_two();
@@ -272,7 +272,7 @@ pub(crate) fn check_kept(
         (
             "origins",
             kept.origins,
-            1 + replicas + kept.origins_with_rows + made_up,
+            1 + replicas + kept.origins_with_rows + forged,
         ),
         ("log entries", kept.log_entries, 2 * (LOG_MIN + 2 * slots)),
         ("pending rows", kept.pending, 2 * (capacity + LOG_MIN)),

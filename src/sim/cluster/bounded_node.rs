@@ -6,27 +6,27 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_core::bounded::{Escrow, EstateRecord, RosterConfig, RosterRecord, ShareTable};
+use weir_core::bounded::{Escrow, HandoffRecord, RosterConfig, RosterRecord, ShareTable};
 use weir_core::decide::Limiter;
 use weir_core::gossip::Replication;
 use weir_core::gossip::codec::FRAME_VERSION_NEWEST;
-use weir_core::membership::{Announcement, Attributes, MemberTable, ModeVersion, Presence, Sighting, View};
+use weir_core::membership::{ModeAnnouncement, Attributes, MemberTable, ModeVersion, Presence, MemberReport, ClusterView};
 use weir_core::replica::ReplicaId;
 use weir_core::{Now, SyncMode};
 
 /// Membership's knowledge of one replica.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard {
+pub(crate) struct MemberState {
     pub(crate) address: SocketAddr,
     pub(crate) attributes: Attributes,
 }
 
 /// What one node tells another: replicas, and what is known of them.
-pub(crate) type News = Vec<(ReplicaId, Heard)>;
+pub(crate) type MemberUpdates = Vec<(ReplicaId, MemberState)>;
 
 /// How far a node has come in leaving.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum LeaveStage {
     Staying,
     /// It waits for acknowledgements and its heir.
     Leaving,
@@ -36,33 +36,33 @@ pub(crate) enum Stage {
 
 /// What came of one turn.
 #[derive(Debug, Default)]
-pub(crate) struct Turned {
+pub(crate) struct TurnResult {
     /// Wills executed here.
-    pub(crate) inherited: usize,
+    pub(crate) handoffs: usize,
     /// There is something new to publish.
-    pub(crate) has_news: bool,
+    pub(crate) has_update: bool,
 }
 
 /// The escrow of one node, and what it hears.
-pub(crate) struct Steward {
+pub(crate) struct BoundedNode {
     pub(crate) escrow: Escrow,
-    pub(crate) stage: Stage,
+    pub(crate) stage: LeaveStage,
     me: ReplicaId,
     table: MemberTable,
-    heard: BTreeMap<ReplicaId, Heard>,
+    members: BTreeMap<ReplicaId, MemberState>,
     live: BTreeSet<ReplicaId>,
     /// Since when those who are not live have not been.
-    gone: BTreeMap<ReplicaId, Duration>,
+    dead_since: BTreeMap<ReplicaId, Duration>,
     /// Those whose last words were let go.
-    dropped: BTreeSet<ReplicaId>,
+    forgotten: BTreeSet<ReplicaId>,
     mode: ModeVersion,
-    announced: Announcement,
-    published: [u64; 2],
+    announced: ModeAnnouncement,
+    published_versions: [u64; 2],
     /// The next view is planned.
-    pub(crate) view_planned: bool,
+    pub(crate) is_view_scheduled: bool,
 }
 
-impl Steward {
+impl BoundedNode {
     /// The steward of `me`, whose configuration says `mode`. Rows begin with the shares it takes.
     pub(crate) fn start(
         me: ReplicaId,
@@ -75,25 +75,25 @@ impl Steward {
         let shares = Arc::new(ShareTable::new(me.clone()));
         replication.set_bounded(Arc::clone(&shares));
         let mode = ModeVersion::configured(mode);
-        let announced = Announcement::of(mode);
+        let announced = ModeAnnouncement::of(mode);
         let attributes = Attributes {
             mode: Some(announced),
             frame_version: Some(FRAME_VERSION_NEWEST),
             ..Attributes::default()
         };
-        let myself = Heard { address, attributes };
+        let myself = MemberState { address, attributes };
         Self {
             escrow: Escrow::new(me.clone(), config, grace, mode.into(), shares),
-            stage: Stage::Staying,
+            stage: LeaveStage::Staying,
             table: MemberTable::new(me.clone(), 1),
-            heard: BTreeMap::from([(me.clone(), myself)]),
+            members: BTreeMap::from([(me.clone(), myself)]),
             live: BTreeSet::new(),
-            gone: BTreeMap::new(),
-            dropped: BTreeSet::new(),
+            dead_since: BTreeMap::new(),
+            forgotten: BTreeSet::new(),
             mode,
             announced,
-            published: [0; 2],
-            view_planned: false,
+            published_versions: [0; 2],
+            is_view_scheduled: false,
             me,
         }
     }
@@ -104,28 +104,28 @@ impl Steward {
     }
 
     /// What it says of itself.
-    pub(crate) fn own(&self) -> (ReplicaId, Heard) {
-        (self.me.clone(), self.heard[&self.me].clone())
+    pub(crate) fn local_state(&self) -> (ReplicaId, MemberState) {
+        (self.me.clone(), self.members[&self.me].clone())
     }
 
     /// All that it knows.
-    pub(crate) fn news(&self) -> News {
-        let heard = self.heard.iter();
-        heard.map(|(id, heard)| (id.clone(), heard.clone())).collect()
+    pub(crate) fn known_members(&self) -> MemberUpdates {
+        let known = self.members.iter();
+        known.map(|(id, known)| (id.clone(), known.clone())).collect()
     }
 
     /// Takes in what a peer says; true when something of it is new. Of each value the newest counts, in whatever
     /// order they come.
-    pub(crate) fn hear(&mut self, news: News) -> bool {
+    pub(crate) fn merge_updates(&mut self, updates: MemberUpdates) -> bool {
         let mut is_new = false;
-        for (replica, said) in news {
-            if replica == self.me || self.dropped.contains(&replica) && !self.live.contains(&replica) {
+        for (replica, received) in updates {
+            if replica == self.me || self.forgotten.contains(&replica) && !self.live.contains(&replica) {
                 continue;
             }
-            match self.heard.get_mut(&replica) {
-                Some(known) => is_new |= merge(&mut known.attributes, &said.attributes),
+            match self.members.get_mut(&replica) {
+                Some(known) => is_new |= merge(&mut known.attributes, &received.attributes),
                 None => {
-                    self.heard.insert(replica, said);
+                    self.members.insert(replica, received);
                     is_new = true;
                 }
             }
@@ -138,58 +138,58 @@ impl Steward {
     pub(crate) fn set_live(&mut self, live: BTreeSet<ReplicaId>, at: Duration, retention: Duration) {
         self.live = live;
         let (live, me) = (&self.live, &self.me);
-        self.gone.retain(|replica, _| !live.contains(replica));
-        for replica in self.heard.keys() {
+        self.dead_since.retain(|replica, _| !live.contains(replica));
+        for replica in self.members.keys() {
             if replica != me && !live.contains(replica) {
-                self.gone.entry(replica.clone()).or_insert(at);
+                self.dead_since.entry(replica.clone()).or_insert(at);
             }
         }
-        let long_gone = self.gone.iter().filter(|(_, since)| **since + retention <= at);
+        let long_gone = self.dead_since.iter().filter(|(_, since)| **since + retention <= at);
         let long_gone: Vec<_> = long_gone.map(|(replica, _)| replica.clone()).collect();
         for replica in long_gone {
-            self.heard.remove(&replica);
-            self.gone.remove(&replica);
-            self.dropped.insert(replica);
+            self.members.remove(&replica);
+            self.dead_since.remove(&replica);
+            self.forgotten.insert(replica);
         }
     }
 
     /// Sets the mode of the whole cluster.
     pub(crate) fn set_mode(&mut self, mode: SyncMode, limiter: &Limiter, now: Now) {
-        self.adopt(self.mode.next(mode, now.wall), limiter, now);
+        self.adopt_mode(self.mode.next(mode, now.wall), limiter, now);
     }
 
-    fn adopt(&mut self, mode: ModeVersion, limiter: &Limiter, now: Now) {
+    fn adopt_mode(&mut self, mode: ModeVersion, limiter: &Limiter, now: Now) {
         self.announced = self.announced.adopt(mode, limiter, || now.wall);
         self.mode = mode;
         let announced = self.announced;
-        self.change_own(|own| own.mode = Some(announced));
+        self.update_local(|local| local.mode = Some(announced));
     }
 
-    fn change_own(&mut self, change: impl FnOnce(&mut Attributes)) {
-        if let Some(own) = self.heard.get_mut(&self.me) {
-            change(&mut own.attributes);
+    fn update_local(&mut self, change: impl FnOnce(&mut Attributes)) {
+        if let Some(local) = self.members.get_mut(&self.me) {
+            change(&mut local.attributes);
         }
     }
 
     /// Tells the node what membership knows by now. True when a mode was adopted.
-    pub(crate) fn look_around(
+    pub(crate) fn update_view(
         &mut self,
         limiter: &Limiter,
         replication: &mut Replication,
         now: Now,
-    ) -> (View, bool) {
-        let sightings = self.heard.iter().map(|(replica, heard)| Sighting {
+    ) -> (ClusterView, bool) {
+        let sightings = self.members.iter().map(|(replica, known)| MemberReport {
             replica: replica.clone(),
-            address: heard.address,
+            address: known.address,
             live: self.live.contains(replica),
             is_unnumbered: false,
-            attributes: heard.attributes.clone(),
+            attributes: known.attributes.clone(),
         });
         let view = self.table.view(sightings.collect(), now.monotonic);
-        let heard = view.mode.filter(|mode| mode.version > 0);
-        let newer = heard.filter(|mode| mode.supersedes(self.mode));
+        let known = view.mode.filter(|mode| mode.version > 0);
+        let newer = known.filter(|mode| mode.supersedes(self.mode));
         if let Some(newer) = newer {
-            self.adopt(newer, limiter, now);
+            self.adopt_mode(newer, limiter, now);
         }
         limiter.set_replicas(view.replicas);
         replication.set_frame_version(view.frame_version);
@@ -199,57 +199,57 @@ impl Steward {
     }
 
     /// One turn of the gossip thread, as far as the escrow goes.
-    pub(crate) fn turn(&mut self, limiter: &Limiter, replication: &mut Replication, now: Now) -> Turned {
+    pub(crate) fn poll_escrow(&mut self, limiter: &Limiter, replication: &mut Replication, now: Now) -> TurnResult {
         self.escrow.look_at_rules(limiter, self.mode.into(), now);
         let outcome = replication.advance_escrow(&mut self.escrow, now.wall);
-        Turned {
-            inherited: outcome.inherited.len(),
-            has_news: self.publish(),
+        TurnResult {
+            handoffs: outcome.inherited.len(),
+            has_update: self.publish(),
         }
     }
 
     /// Begins to leave.
     pub(crate) fn leave(&mut self, replication: &mut Replication, now: Now) {
-        self.stage = Stage::Leaving;
+        self.stage = LeaveStage::Leaving;
         self.escrow.leave(now.wall);
         replication.handle_leave(now);
-        self.change_own(|own| own.presence = Presence::Leaving);
+        self.update_local(|local| local.presence = Presence::Leaving);
     }
 
     /// Whether it may go: all that it counted has arrived, and its rights are another's.
     pub(crate) fn may_depart(&self, replication: &Replication) -> bool {
-        self.stage == Stage::Leaving && replication.is_acknowledged() && self.escrow.is_settled()
+        self.stage == LeaveStage::Leaving && replication.is_acknowledged() && self.escrow.is_settled()
     }
 
     /// Says its last word.
     pub(crate) fn depart(&mut self) {
-        self.stage = Stage::Departed;
-        self.change_own(|own| own.presence = Presence::Left);
+        self.stage = LeaveStage::Departed;
+        self.update_local(|local| local.presence = Presence::Left);
     }
 
     fn publish(&mut self) -> bool {
         let roster: Option<RosterRecord> = self.escrow.roster_record().cloned();
-        let estate: Option<EstateRecord> = self.escrow.estate_record().cloned();
+        let handoff: Option<HandoffRecord> = self.escrow.estate_record().cloned();
         let versions = [
             roster.as_ref().map_or(0, |record| record.version),
-            estate.as_ref().map_or(0, |record| record.version),
+            handoff.as_ref().map_or(0, |record| record.version),
         ];
-        if versions == self.published {
+        if versions == self.published_versions {
             return false;
         }
-        self.published = versions;
-        self.change_own(|own| {
-            own.roster = roster.map(Arc::new);
-            own.estate = estate.map(Arc::new);
+        self.published_versions = versions;
+        self.update_local(|local| {
+            local.roster = roster.map(Arc::new);
+            local.estate = handoff.map(Arc::new);
         });
         true
     }
 }
 
 /// Takes over what is newer; true when anything was.
-fn merge(known: &mut Attributes, said: &Attributes) -> bool {
+fn merge(known: &mut Attributes, received: &Attributes) -> bool {
     let mut is_new = false;
-    let newer_mode = said
+    let newer_mode = received
         .mode
         .filter(|mode| known.mode.is_none_or(|known| mode.set.supersedes(known.set)));
     if newer_mode.is_some() {
@@ -257,23 +257,23 @@ fn merge(known: &mut Attributes, said: &Attributes) -> bool {
         is_new = true;
     }
     let version = |record: &Option<Arc<RosterRecord>>| record.as_ref().map_or(0, |record| record.version);
-    if version(&said.roster) > version(&known.roster) {
-        known.roster.clone_from(&said.roster);
+    if version(&received.roster) > version(&known.roster) {
+        known.roster.clone_from(&received.roster);
         is_new = true;
     }
-    let version = |record: &Option<Arc<EstateRecord>>| record.as_ref().map_or(0, |record| record.version);
-    if version(&said.estate) > version(&known.estate) {
-        known.estate.clone_from(&said.estate);
+    let version = |record: &Option<Arc<HandoffRecord>>| record.as_ref().map_or(0, |record| record.version);
+    if version(&received.estate) > version(&known.estate) {
+        known.estate.clone_from(&received.estate);
         is_new = true;
     }
-    if rank(said.presence) > rank(known.presence) {
-        known.presence = said.presence;
+    if presence_order(received.presence) > presence_order(known.presence) {
+        known.presence = received.presence;
         is_new = true;
     }
     is_new
 }
 
-fn rank(presence: Presence) -> u8 {
+fn presence_order(presence: Presence) -> u8 {
     match presence {
         Presence::Staying => 0,
         Presence::Leaving => 1,

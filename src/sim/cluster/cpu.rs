@@ -12,20 +12,20 @@ pub(crate) const QUOTA_PERIOD: Duration = Duration::from_millis(100);
 const SOCKET_BYTES: usize = 416 << 10;
 
 /// A socket holds no more than this much work. A scenario with few, expensive datagrams then has the delays of a real crowd.
-const SOCKET_TIME: Duration = Duration::from_millis(130);
+const SOCKET_WORK_MAX: Duration = Duration::from_millis(130);
 
 /// Each datagram that is received or sent costs as much as this many more bytes.
 pub(crate) const DATAGRAM_OVERHEAD: usize = 100;
 
 /// Membership declares a node dead after this much silence.
-pub(crate) const DEAD_AFTER: Duration = Duration::from_secs(3);
+pub(crate) const FAILURE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The gossip thread and the CPU quota of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Cpu {
-    pub(crate) per_byte: Duration,
+    pub(crate) time_per_byte: Duration,
     /// The same for datagrams that arrive or leave during the `throttle`.
-    pub(crate) per_byte_in_throttle: Duration,
+    pub(crate) throttled_time_per_byte: Duration,
     /// The process does not run at all.
     pub(crate) stall: Range<Duration>,
     /// The first turn after the stall finds the socket empty, as when the runtime has not polled it yet.
@@ -39,18 +39,18 @@ pub(crate) struct Cpu {
     /// A request has woken the thread.
     pub(crate) is_woken: bool,
     pub(crate) busy_until: Duration,
-    pub(crate) turn_at: Option<Duration>,
+    pub(crate) next_poll_at: Option<Duration>,
 }
 
 impl Cpu {
     /// Returns the first time from `at` on at which the process runs.
-    pub(crate) fn runs_at(&self, at: Duration) -> Duration {
+    pub(crate) fn next_run_time(&self, at: Duration) -> Duration {
         let at = if self.stall.contains(&at) {
             self.stall.end
         } else {
             at
         };
-        match self.phase(at) {
+        match self.quota_phase(at) {
             Some(phase) if phase >= self.quota => (at + QUOTA_PERIOD - phase).min(self.throttle.end),
             _ => at,
         }
@@ -58,12 +58,12 @@ impl Cpu {
 
     /// Returns whether membership has declared the node dead at `at`.
     pub(crate) fn seems_dead(&self, at: Duration) -> bool {
-        (self.stall.start + DEAD_AFTER..self.stall.end).contains(&at)
+        (self.stall.start + FAILURE_TIMEOUT..self.stall.end).contains(&at)
     }
 
     /// Puts a datagram into the socket. Returns false if that is full.
     pub(crate) fn receive(&mut self, frame: Vec<u8>, now: Duration) -> bool {
-        let has_room = self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_TIME;
+        let has_room = self.socket_bytes < SOCKET_BYTES && self.cost(0, self.socket_bytes, now) < SOCKET_WORK_MAX;
         if has_room {
             self.socket_bytes += frame.len() + DATAGRAM_OVERHEAD;
             self.socket.push_back((frame, now));
@@ -72,7 +72,7 @@ impl Cpu {
     }
 
     /// Returns the time since the start of the quota period, while the process is throttled.
-    fn phase(&self, at: Duration) -> Option<Duration> {
+    fn quota_phase(&self, at: Duration) -> Option<Duration> {
         let since = self.throttle.contains(&at).then(|| at - self.throttle.start)?;
         Some(Duration::from_nanos_u128(
             since.as_nanos() % QUOTA_PERIOD.as_nanos(),
@@ -80,21 +80,21 @@ impl Cpu {
     }
 
     /// Returns when work of `cost` ends if it starts `at`.
-    pub(crate) fn finishes(&self, mut at: Duration, mut cost: Duration) -> Duration {
+    pub(crate) fn finish_time(&self, mut at: Duration, mut cost: Duration) -> Duration {
         while !cost.is_zero() {
-            at = self.runs_at(at);
-            let slice = self.phase(at).map_or(cost, |phase| cost.min(self.quota - phase));
+            at = self.next_run_time(at);
+            let slice = self.quota_phase(at).map_or(cost, |phase| cost.min(self.quota - phase));
             (at, cost) = (at + slice, cost - slice);
         }
         at
     }
 
     pub(crate) fn cost(&self, datagrams: usize, bytes: usize, at: Duration) -> Duration {
-        let per_byte = if self.throttle.contains(&at) {
-            self.per_byte_in_throttle
+        let time_per_byte = if self.throttle.contains(&at) {
+            self.throttled_time_per_byte
         } else {
-            self.per_byte
+            self.time_per_byte
         };
-        per_byte * u32::try_from(bytes + datagrams * DATAGRAM_OVERHEAD).unwrap_or(u32::MAX)
+        time_per_byte * u32::try_from(bytes + datagrams * DATAGRAM_OVERHEAD).unwrap_or(u32::MAX)
     }
 }

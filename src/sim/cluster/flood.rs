@@ -9,10 +9,10 @@ use weir_core::replica::{Generation, ReplicaId};
 use weir_core::{KeyHash, RowKey, Rule, UnixMillis, Window};
 
 /// Rows of one frame.
-pub(crate) const ROWS: u64 = 24;
+pub(crate) const ROWS_PER_FRAME: u64 = 24;
 
 /// Between two frames of a flood.
-pub(crate) const PACE: Duration = Duration::from_millis(5);
+pub(crate) const FRAME_INTERVAL: Duration = Duration::from_millis(5);
 
 /// What a flood is made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +41,7 @@ impl Flood {
         serial: u64,
         rng: &mut SmallRng,
     ) -> Vec<u8> {
-        let made_up = ReplicaId {
+        let forged = ReplicaId {
             generation: Generation(sender.generation.0 + 1 + serial),
             ..sender.clone()
         };
@@ -50,14 +50,14 @@ impl Flood {
         } else {
             0
         };
-        let after = leap + if self == Self::Logs { 0 } else { serial * ROWS };
+        let after = leap + if self == Self::Logs { 0 } else { serial * ROWS_PER_FRAME };
         let interval = Interval {
             after,
-            to: after + ROWS,
+            to: after + ROWS_PER_FRAME,
         };
         let rows = (interval.after + 1..=interval.to).map(|version| DeltaRow {
             version,
-            subject: (self == Self::Subjects).then(|| made_up.clone()),
+            subject: (self == Self::Subjects).then(|| forged.clone()),
             key: self.key(rule, wall, rng),
             count: if self == Self::Counts {
                 COUNT_MAX
@@ -68,7 +68,7 @@ impl Flood {
         });
         let delta = Delta {
             log: if self == Self::Logs {
-                made_up.clone()
+                forged.clone()
             } else {
                 sender.clone()
             },

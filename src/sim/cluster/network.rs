@@ -53,9 +53,9 @@ pub struct Traffic {
 /// The links between nodes, by index.
 #[derive(Clone, Debug)]
 pub struct Network {
-    default: Link,
+    link: Link,
     mtu: usize,
-    cuts: BTreeMap<(usize, usize), u32>,
+    cut_depths: BTreeMap<(usize, usize), u32>,
     last_arrival: BTreeMap<(usize, usize), Duration>,
     /// What happened so far.
     pub traffic: Traffic,
@@ -66,9 +66,9 @@ impl Network {
     #[must_use]
     pub fn new(link: Link, mtu: usize) -> Self {
         Self {
-            default: link,
+            link,
             mtu,
-            cuts: BTreeMap::new(),
+            cut_depths: BTreeMap::new(),
             last_arrival: BTreeMap::new(),
             traffic: Traffic::default(),
         }
@@ -76,12 +76,12 @@ impl Network {
 
     /// Changes every link.
     pub fn set_link(&mut self, link: Link) {
-        self.default = link;
+        self.link = link;
     }
 
     /// Cuts (or mends) the direction from one node to another. Cuts nest.
     pub fn cut(&mut self, from: usize, to: usize, is_cut: bool) {
-        let depth = self.cuts.entry((from, to)).or_default();
+        let depth = self.cut_depths.entry((from, to)).or_default();
         *depth = if is_cut {
             *depth + 1
         } else {
@@ -91,21 +91,21 @@ impl Network {
 
     /// Mends everything: no cuts, no loss, no duplication.
     pub fn heal(&mut self) {
-        self.cuts.clear();
-        self.default.loss = 0.0;
-        self.default.duplication = 0.0;
+        self.cut_depths.clear();
+        self.link.loss = 0.0;
+        self.link.duplication = 0.0;
     }
 
     /// Whether anything gets from one node to another.
     #[must_use]
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
-        self.cuts.get(&(from, to)).is_some_and(|depth| *depth > 0)
+        self.cut_depths.get(&(from, to)).is_some_and(|depth| *depth > 0)
     }
 
     /// The share of datagrams lost.
     #[must_use]
     pub fn loss(&self) -> f64 {
-        self.default.loss
+        self.link.loss
     }
 
     /// When a datagram sent now arrives: never, once or twice.
@@ -127,22 +127,22 @@ impl Network {
             self.traffic.cut += 1;
             return Vec::new();
         }
-        if rng.random_bool(self.default.loss) {
+        if rng.random_bool(self.link.loss) {
             self.traffic.lost += 1;
             return Vec::new();
         }
-        let copies = if rng.random_bool(self.default.duplication) {
+        let copies = if rng.random_bool(self.link.duplication) {
             2
         } else {
             1
         };
         self.traffic.duplicated += copies - 1;
-        (0..copies).map(|_| self.arrival(from, to, now, rng)).collect()
+        (0..copies).map(|_| self.arrival_time(from, to, now, rng)).collect()
     }
 
-    fn arrival(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {
+    fn arrival_time(&mut self, from: usize, to: usize, now: Duration, rng: &mut SmallRng) -> Duration {
         let exponential = -(1.0 - rng.random::<f64>()).ln();
-        let at = now + self.default.delay + self.default.jitter.mul_f64(exponential);
+        let at = now + self.link.delay + self.link.jitter.mul_f64(exponential);
         let last = self.last_arrival.entry((from, to)).or_default();
         if at < *last {
             self.traffic.reordered += 1;

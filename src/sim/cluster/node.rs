@@ -9,9 +9,9 @@ use weir_core::decide::Limiter;
 use weir_core::gossip::codec::{DeltaRow, FRAME_VERSION_NEWEST};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
-use weir_core::{Now, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::{Now, Rule, SendThresholds, SyncMode, UnixMillis};
 
-use super::bounded_node::Steward;
+use super::bounded_node::BoundedNode;
 use super::cpu::Cpu;
 
 /// Where simulations start unless told otherwise: a Monday at noon, so that no calendar window ends by
@@ -20,16 +20,16 @@ pub(crate) const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 
 /// How wrong a node's wall clock is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Clock {
+pub(crate) struct ClockError {
     /// Milliseconds ahead at the start.
     pub(crate) skew_ms: i64,
     /// Millionths that it runs fast.
     pub(crate) drift_ppm: i64,
 }
 
-impl Clock {
+impl ClockError {
     /// How far it is ahead at virtual time `at`.
-    fn ahead_ms(self, at: Duration) -> i128 {
+    fn offset_ms(self, at: Duration) -> i128 {
         let drift = at.as_millis() as i128 * i128::from(self.drift_ppm) / 1_000_000;
         drift + i128::from(self.skew_ms)
     }
@@ -40,11 +40,11 @@ impl Clock {
 pub(crate) struct NodeConfig {
     pub(crate) rules: Vec<Rule>,
     pub(crate) mode: SyncMode,
-    pub(crate) significance: Significance,
+    pub(crate) significance: SendThresholds,
     pub(crate) max_keys: u32,
     pub(crate) replication: ReplicationConfig,
     /// What a right wall clock shows at virtual time zero.
-    pub(crate) starts_at: UnixMillis,
+    pub(crate) wall_start: UnixMillis,
     /// Where bounded mode is played, what its operator decided.
     pub(crate) roster: Option<RosterConfig>,
 }
@@ -57,16 +57,16 @@ pub(crate) struct Node {
     /// It stands still until then.
     pub(crate) paused_until: Duration,
     /// Datagrams that lie in its socket.
-    pub(crate) unread: usize,
+    pub(crate) unread_datagrams: usize,
     /// Its core stands still: what it says is made up.
     pub(crate) is_hostile: bool,
-    pub(crate) clock: Clock,
+    pub(crate) clock: ClockError,
     /// Without a CPU model, all work takes no time.
     pub(crate) cpu: Option<Cpu>,
     /// Its part in bounded mode, where that is played.
-    pub(crate) steward: Option<Steward>,
-    started: Duration,
-    starts_at: UnixMillis,
+    pub(crate) bounded: Option<BoundedNode>,
+    started_at: Duration,
+    wall_start: UnixMillis,
     /// When the pending wake-up fires, so that later ones are not queued again.
     pub(crate) wake_at: Option<Duration>,
 }
@@ -90,24 +90,24 @@ pub(crate) fn index_of(address: SocketAddr) -> Option<usize> {
 
 impl Node {
     /// Lets requests wait up to `patience` for a lease. Every other node understands leases.
-    pub(crate) fn be_patient(&mut self, patience: Duration) {
-        if !patience.is_zero() {
+    pub(crate) fn set_lease_wait(&mut self, wait: Duration) {
+        if !wait.is_zero() {
             self.replication.set_frame_version(FRAME_VERSION_NEWEST);
         }
-        self.replication.set_confirmation_patience(patience);
+        self.replication.set_confirmation_patience(wait);
     }
 
     /// Starts node `index` in a new life at virtual time `now`.
-    pub(crate) fn start(index: usize, config: &NodeConfig, clock: Clock, seed: u64, now: Duration) -> Self {
+    pub(crate) fn start(index: usize, config: &NodeConfig, clock: ClockError, seed: u64, now: Duration) -> Self {
         let node: NodeId = format!("n{index:04}")
             .parse()
             .expect("letters and digits are a node id");
         // As long on the wire as in production, so that bytes are counted truly.
-        let generation = config.starts_at.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
+        let generation = config.wall_start.0 * 1_000 + u64::try_from(now.as_micros()).unwrap_or(0);
         let generation = match config.roster {
             // In bounded mode it matters that it is the instant of its boot by its own clock.
             Some(_) => {
-                let ahead = clock.ahead_ms(now) * 1_000;
+                let ahead = clock.offset_ms(now) * 1_000;
                 generation.saturating_add_signed(i64::try_from(ahead).unwrap_or(0))
             }
             None => generation,
@@ -124,50 +124,50 @@ impl Node {
         );
         let counters = Arc::clone(limiter.counters());
         let mut replication = Replication::new(replica.clone(), counters, config.replication.clone(), seed);
-        let steward = config.roster.clone().map(|roster| {
+        let bounded = config.roster.clone().map(|roster| {
             let grace = config.replication.grace;
             let me = replica.clone();
-            Steward::start(me, address(index), roster, config.mode, &mut replication, grace)
+            BoundedNode::start(me, address(index), roster, config.mode, &mut replication, grace)
         });
         Self {
-            steward,
+            bounded,
             replica,
             limiter,
             replication,
             alive: true,
             paused_until: Duration::ZERO,
-            unread: 0,
+            unread_datagrams: 0,
             is_hostile: false,
             clock,
             cpu: None,
-            started: now,
-            starts_at: config.starts_at,
+            started_at: now,
+            wall_start: config.wall_start,
             wake_at: None,
         }
     }
 
     /// What its clocks show at virtual time `at`.
     pub(crate) fn now(&self, at: Duration) -> Now {
-        let true_ms = i128::from(self.starts_at.0) + at.as_millis() as i128;
-        let wall = true_ms + self.clock.ahead_ms(at);
+        let true_ms = i128::from(self.wall_start.0) + at.as_millis() as i128;
+        let wall = true_ms + self.clock.offset_ms(at);
         Now {
-            monotonic: at.saturating_sub(self.started),
+            monotonic: at.saturating_sub(self.started_at),
             wall: UnixMillis(u64::try_from(wall).unwrap_or(0)),
         }
     }
 
     /// When it started, in virtual time.
-    pub(crate) fn started(&self) -> Duration {
-        self.started
+    pub(crate) fn started_at(&self) -> Duration {
+        self.started_at
     }
 
     /// The first virtual time, not before `earliest`, at which its wall clock shows `wall`; `None` where that is
     /// never.
-    pub(crate) fn when_shown(&self, wall: UnixMillis, earliest: Duration) -> Option<Duration> {
+    pub(crate) fn virtual_time_of_wall(&self, wall: UnixMillis, earliest: Duration) -> Option<Duration> {
         if self.now(earliest).wall >= wall {
             return Some(earliest);
         }
-        let ms = i128::from(wall.0) - i128::from(self.starts_at.0) - i128::from(self.clock.skew_ms);
+        let ms = i128::from(wall.0) - i128::from(self.wall_start.0) - i128::from(self.clock.skew_ms);
         let at = ms * 1_000_000 / (1_000_000 + i128::from(self.clock.drift_ppm));
         let at = u64::try_from(at - 2).unwrap_or(0);
         // Beyond any simulation.
@@ -189,13 +189,13 @@ impl Node {
     }
 
     /// Rows that it evicted, and rows of peers that it refused.
-    pub(crate) fn refusals(&self) -> (u64, u64) {
+    pub(crate) fn evicted_and_rejected(&self) -> (u64, u64) {
         let evicted = self.limiter.counters().stats().evicted;
         (evicted, self.replication.stats().rows_refused)
     }
 
     /// The virtual time at which its monotonic clock shows `monotonic`.
     pub(crate) fn virtual_time(&self, monotonic: Duration) -> Duration {
-        self.started + monotonic
+        self.started_at + monotonic
     }
 }

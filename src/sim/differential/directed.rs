@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use super::check::{Figures, check};
-use super::model::{Kind, Limit};
-use super::run::play;
+use super::check::{AccuracyStats, check};
+use super::model::{LimitType, Limit};
+use super::run::simulate;
 use super::scenario::{Arrival, MS, Rule, SECOND, Scenario, Situation};
 
 const START: Duration = Duration::from_secs(7);
 
 impl Scenario {
     /// Returns three nodes 10 ms apart, of which the `affected` ones have a fault of five seconds.
-    fn directed(situation: Situation, affected: &[usize], kind: Kind, size: u64) -> Self {
+    fn three_nodes(situation: Situation, affected: &[usize], kind: LimitType, size: u64) -> Self {
         let period = 3_600 * SECOND;
         let limit = Limit { kind, size, period };
         Self {
             seed: 24,
             situation,
-            during: START..START + 5 * SECOND,
+            interval: START..START + 5 * SECOND,
             nodes: 3,
             final_nodes: 3,
             round_trip: 10 * MS,
@@ -35,7 +35,7 @@ impl Scenario {
             node,
             client,
             hits: 1,
-            lasts: 20 * SECOND,
+            duration: 20 * SECOND,
             cost: 1,
         };
         self.arrivals
@@ -43,14 +43,14 @@ impl Scenario {
     }
 
     fn assert_contract(&self) {
-        let violations = check(self, &play(self), &mut Figures::default());
+        let violations = check(self, &simulate(self), &mut AccuracyStats::default());
         assert!(violations.is_empty(), "{violations:?}: {self}");
     }
 }
 
 #[test]
 fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
-    let mut scenario = Scenario::directed(Situation::Stall, &[1], Kind::Bucket(10), 40);
+    let mut scenario = Scenario::three_nodes(Situation::Stall, &[1], LimitType::Bucket(10), 40);
     scenario.add_burst(0, 1, START - 7 * MS);
     scenario.add_burst(0, 2, START + 4 * SECOND);
     scenario.add_burst(0, 2, START + 9 * SECOND);
@@ -59,8 +59,8 @@ fn a_node_that_was_declared_dead_spends_no_grant_from_before_its_stall() {
 
 #[test]
 fn a_successor_knows_the_tokens_that_a_stalled_arbiter_has_just_spent() {
-    let mut scenario = Scenario::directed(Situation::Stall, &[0], Kind::Bucket(10), 40);
-    scenario.during.end = START + 2 * SECOND;
+    let mut scenario = Scenario::three_nodes(Situation::Stall, &[0], LimitType::Bucket(10), 40);
+    scenario.interval.end = START + 2 * SECOND;
     for client in 0..4 {
         scenario.add_burst(client.into(), 0, START - (client + 1) * 5 * MS);
         // Half of the burst needs no recall.

@@ -19,9 +19,9 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use weir_core::gossip::LinkState;
 
-use check::Figures;
-use run::{Player, Verdict};
-use scenario::{Row, SECOND, Scenario, Situation};
+use check::AccuracyStats;
+use run::{Runner, ReplyKind};
+use scenario::{FaultClass, SECOND, Scenario, Situation};
 
 const SEEDS: u64 = 600;
 /// The default run includes these seeds too.
@@ -45,17 +45,17 @@ fn seeds() -> Range<u64> {
 }
 
 /// Plays the seeds of `row`, and fails if any breaks the contract. With the default seeds, it stops at the first.
-fn assert_contract(row: Row) {
-    let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, Figures>::new());
+fn assert_contract(row: FaultClass) {
+    let (mut failed, mut figures) = (Vec::new(), BTreeMap::<_, AccuracyStats>::new());
     let is_default = seeds() == (0..SEEDS);
     let rare = RARE_SEEDS.into_iter().filter(|_| is_default);
     for seed in rare
         .chain(seeds())
-        .filter(|seed| Situation::of(*seed).row() == row)
+        .filter(|seed| Situation::from_seed(*seed).fault_class() == row)
     {
         let scenario = Scenario::generate(seed);
         let figures = figures.entry(scenario.situation).or_default();
-        let violations = check::check(&scenario, &run::play(&scenario), figures);
+        let violations = check::check(&scenario, &run::simulate(&scenario), figures);
         for (kind, first) in &violations {
             println!("seed {seed}: {kind}: {first}\n    {scenario}");
         }
@@ -72,33 +72,33 @@ fn assert_contract(row: Row) {
 
 #[test]
 fn without_a_fault_a_cluster_limits_like_one_node() {
-    assert_contract(Row::NoFault);
+    assert_contract(FaultClass::NoFault);
 }
 
 #[test]
 fn a_slow_stalled_or_crashed_node_has_a_bounded_cost() {
-    assert_contract(Row::FaultyNode);
+    assert_contract(FaultClass::FaultyNode);
 }
 
 #[test]
 fn each_side_of_a_partition_keeps_the_limit() {
-    assert_contract(Row::Partition);
+    assert_contract(FaultClass::Partition);
 }
 
 #[test]
 fn a_full_table_costs_as_much_as_on_one_node() {
-    assert_contract(Row::FullTable);
+    assert_contract(FaultClass::FullTable);
 }
 
 #[test]
 fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
-    let is_silent = |seed: &u64| matches!(Situation::of(*seed), Situation::Stall | Situation::Crash);
+    let is_silent = |seed: &u64| matches!(Situation::from_seed(*seed), Situation::Stall | Situation::Crash);
     let scenarios = (0..240).filter(is_silent).map(Scenario::generate);
     for scenario in scenarios.filter(|scenario| scenario.rules.iter().any(|rule| rule.is_shared)) {
-        let by_shared_limit = Verdict::Denied(scenario.rules.len() - 1);
-        for answer in run::play(&scenario).answers {
+        let by_shared_limit = ReplyKind::Denied(scenario.rules.len() - 1);
+        for answer in run::simulate(&scenario).replies {
             assert_ne!(
-                answer.verdict, by_shared_limit,
+                answer.kind, by_shared_limit,
                 "seed {}: {scenario}",
                 scenario.seed
             );
@@ -108,14 +108,14 @@ fn a_silent_peer_causes_no_denial_by_a_shared_limit_with_twice_the_room() {
 
 #[test]
 fn a_starved_node_is_not_mistaken_for_a_fault_of_the_network_or_a_clock() {
-    let seeds = (0..144).filter(|seed| Situation::of(*seed) == Situation::SlowNode);
+    let seeds = (0..144).filter(|seed| Situation::from_seed(*seed) == Situation::SlowNode);
     for mut scenario in seeds.map(Scenario::generate) {
-        let start = scenario.during.start;
-        scenario.during.end = start + 25 * SECOND;
+        let start = scenario.interval.start;
+        scenario.interval.end = start + 25 * SECOND;
         scenario.add_crowd(&mut SmallRng::seed_from_u64(scenario.seed), 2_500);
-        let mut player = Player::new(&scenario);
+        let mut player = Runner::new(&scenario);
         for second in 1..25 {
-            player.play_until(start + second * SECOND);
+            player.run_steps(start + second * SECOND);
             for node in &player.world.nodes {
                 let now = node.now(player.world.now());
                 for link in node.replication.lease_health(now).links {

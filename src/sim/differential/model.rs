@@ -7,89 +7,89 @@ use std::ops::Range;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum LimitType {
     Fixed,
     Sliding,
     /// Gains this many tokens per period.
     Bucket(u64),
-    Slots,
+    Concurrency,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Limit {
-    pub(super) kind: Kind,
+    pub(super) kind: LimitType,
     pub(super) size: u64,
     pub(super) period: Duration,
 }
 
 /// One request under one limit.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Use {
-    pub(super) sent: Duration,
-    pub(super) decided: Duration,
+pub(super) struct Usage {
+    pub(super) sent_at: Duration,
+    pub(super) decided_at: Duration,
     /// When it enters the count of its window: on admission, or with the response.
-    pub(super) counted: Duration,
-    pub(super) ended: Duration,
+    pub(super) counted_at: Duration,
+    pub(super) ended_at: Duration,
     /// All nodes know of its response by then.
-    pub(super) settled: Duration,
+    pub(super) replicated_at: Duration,
     /// Its hits until the response, and afterward.
     pub(super) hold: u64,
     pub(super) cost: u64,
 }
 
 /// Chooses a time within an event.
-pub(super) type Moment = fn(&Range<Duration>) -> Duration;
-pub(super) const FIRST: Moment = |during| during.start;
-pub(super) const LAST: Moment = |during| during.end;
+pub(super) type PickTime = fn(&Range<Duration>) -> Duration;
+pub(super) const FIRST: PickTime = |during| during.start;
+pub(super) const LAST: PickTime = |during| during.end;
 
 /// One limit of one key.
 #[derive(Clone, Debug)]
-pub(super) struct Model {
+pub(super) struct LimitModel {
     pub(super) limit: Limit,
     /// The limit after a change, and the time in which the nodes apply it.
     pub(super) change: Option<(Range<Duration>, Limit)>,
     /// The time in which the nodes learn of a reset.
     pub(super) reset: Option<Range<Duration>>,
     /// The time in which a count reaches all nodes. A bucket can charge a request that late.
-    pub(super) replication: Duration,
+    pub(super) replication_delay: Duration,
     /// The refill of this time can be in transit, in addition to the burst.
-    pub(super) precision: Duration,
+    pub(super) refill_slack: Duration,
 }
 
 impl Limit {
-    fn window(self, at: Duration) -> u128 {
+    fn window_index(self, at: Duration) -> u128 {
         at.as_nanos() / self.period.as_nanos()
     }
 
     /// Returns the weight of the previous window.
-    fn weight(self, at: Duration) -> f64 {
+    fn previous_weight(self, at: Duration) -> f64 {
         let period = self.period.as_millis();
         let left = (period - at.as_millis() % period) as f64 / period as f64;
-        if self.kind == Kind::Sliding { left } else { 0.0 }
+        if self.kind == LimitType::Sliding { left } else { 0.0 }
     }
 
     fn refill(self, time: Duration) -> f64 {
-        let Kind::Bucket(rate) = self.kind else { return 0.0 };
+        let LimitType::Bucket(rate) = self.kind else { return 0.0 };
         rate as f64 * time.div_duration_f64(self.period)
     }
 }
 
-impl Model {
+impl LimitModel {
     /// Returns the limits that a node can have applied to `request`.
-    fn limits(&self, request: &Use) -> [Limit; 2] {
+    fn limits(&self, request: &Usage) -> [Limit; 2] {
         match &self.change {
-            Some((during, after)) if request.sent >= during.end => [*after; 2],
-            Some((during, after)) if request.decided >= during.start => [self.limit, *after],
+            Some((during, after)) if request.sent_at >= during.end => [*after; 2],
+            Some((during, after)) if request.decided_at >= during.start => [self.limit, *after],
             _ => [self.limit; 2],
         }
     }
 
-    pub(super) fn largest_size(&self, request: &Use) -> f64 {
+    pub(super) fn largest_size(&self, request: &Usage) -> f64 {
         let [one, other] = self.limits(request);
         one.size.max(other.size) as f64
     }
 
-    pub(super) fn smallest_size(&self, request: &Use) -> f64 {
+    pub(super) fn smallest_size(&self, request: &Usage) -> f64 {
         let [one, other] = self.limits(request);
         one.size.min(other.size) as f64
     }
@@ -107,12 +107,12 @@ impl Model {
     /// weigh `discount` hits less.
     pub(super) fn least_usage(
         &self,
-        earlier: impl Iterator<Item = Use>,
-        request: &Use,
+        earlier: impl Iterator<Item = Usage>,
+        request: &Usage,
         discount: u64,
     ) -> f64 {
-        let (limit, now) = (self.limit, request.decided);
-        if limit.kind == Kind::Slots {
+        let (limit, now) = (self.limit, request.decided_at);
+        if limit.kind == LimitType::Concurrency {
             // Unlike a single node, a cluster may count only the requests that start after a change.
             let since = self
                 .change
@@ -120,19 +120,19 @@ impl Model {
                 .filter(|(during, _)| !during.is_empty() && during.start <= now)
                 .map(|(during, _)| during.end);
             let is_running =
-                |other: &Use| other.ended > now && since.is_none_or(|since| other.decided >= since);
+                |other: &Usage| other.ended_at > now && since.is_none_or(|since| other.decided_at >= since);
             return 1.0 + earlier.filter(is_running).count() as f64;
         }
         let reset = self.reset.as_ref().filter(|reset| now >= reset.start);
         // On a single node, the holds on a bucket outlast a reset.
-        let is_bucket = matches!(limit.kind, Kind::Bucket(_));
+        let is_bucket = matches!(limit.kind, LimitType::Bucket(_));
         let stays =
-            |other: &Use, reset: &Range<Duration>| is_bucket && reset.is_empty() && other.counted > reset.end;
+            |other: &Usage, reset: &Range<Duration>| is_bucket && reset.is_empty() && other.counted_at > reset.end;
         let earlier =
-            earlier.filter(|other| reset.is_none_or(|reset| other.sent >= reset.end || stays(other, reset)));
-        let hits = |other: &Use| match () {
-            () if other.settled <= request.sent => other.cost as f64,
-            () if other.ended > now => other.hold as f64,
+            earlier.filter(|other| reset.is_none_or(|reset| other.sent_at >= reset.end || stays(other, reset)));
+        let hits = |other: &Usage| match () {
+            () if other.replicated_at <= request.sent_at => other.cost as f64,
+            () if other.ended_at > now => other.hold as f64,
             () => other.cost.min(other.hold) as f64,
         };
         if is_bucket {
@@ -140,65 +140,65 @@ impl Model {
             let taken = earlier.flat_map(|other| {
                 let on_admission = hits(&other).min(other.hold as f64);
                 [
-                    (other.sent, on_admission),
-                    (other.ended.min(now), hits(&other) - on_admission),
+                    (other.sent_at, on_admission),
+                    (other.ended_at.min(now), hits(&other) - on_admission),
                 ]
             });
-            let taken = Vec::from_iter(taken.chain([(request.sent, request.hold as f64)]));
+            let taken = Vec::from_iter(taken.chain([(request.sent_at, request.hold as f64)]));
             let refill = |from| {
-                let [one, other] = self.refills(from..now + self.precision);
+                let [one, other] = self.refills(from..now + self.refill_slack);
                 one.max(other)
             };
-            let missing = deepest(taken.iter().copied(), refill);
+            let missing = max_deficit(taken.iter().copied(), refill);
             let Some((during, after)) = self.change.as_ref().filter(|(during, _)| now >= during.start) else {
                 return missing;
             };
             // A smaller burst empties the bucket, but adds no debt.
             let before = taken.iter().copied().filter(|(at, _)| *at < during.start);
-            let debt = deepest(before, |from| limit.refill(during.start - from)) - limit.size as f64;
+            let debt = max_deficit(before, |from| limit.refill(during.start - from)) - limit.size as f64;
             let at_change = (during.start, after.size as f64 + debt.max(0.0));
             let later = taken.into_iter().filter(|(at, _)| *at >= during.end);
-            return missing.min(deepest(later.chain([at_change]), refill));
+            return missing.min(max_deficit(later.chain([at_change]), refill));
         }
         let (mut current, mut previous) = (request.hold as f64, 0.0);
         for other in earlier {
-            match limit.window(now) - limit.window(other.decided) {
+            match limit.window_index(now) - limit.window_index(other.decided_at) {
                 0 => current += hits(&other),
                 // The holds of the previous window do not count.
-                1 if other.counted + self.replication <= request.sent => previous += hits(&other),
+                1 if other.counted_at + self.replication_delay <= request.sent_at => previous += hits(&other),
                 _ => {}
             }
         }
-        current + (previous * limit.weight(now) - discount as f64).max(0.0)
+        current + (previous * limit.previous_weight(now) - discount as f64).max(0.0)
     }
 
     /// Returns the most that would be used if `request` and all `others` were admitted.
-    pub(super) fn most_usage(&self, others: impl Iterator<Item = Use>, request: &Use) -> f64 {
+    pub(super) fn most_usage(&self, others: impl Iterator<Item = Usage>, request: &Usage) -> f64 {
         let limit = self.limit;
-        let others = others.filter(|other| other.sent <= request.decided);
-        if limit.kind == Kind::Slots {
-            return 1.0 + others.filter(|other| other.ended >= request.sent).count() as f64;
+        let others = others.filter(|other| other.sent_at <= request.decided_at);
+        if limit.kind == LimitType::Concurrency {
+            return 1.0 + others.filter(|other| other.ended_at >= request.sent_at).count() as f64;
         }
-        let reset = self.reset.as_ref().filter(|reset| request.sent >= reset.end);
-        let others = others.filter(|other| reset.is_none_or(|reset| other.settled >= reset.start));
-        let hits = |other: &Use| match () {
-            () if other.settled <= request.sent => other.cost as f64,
+        let reset = self.reset.as_ref().filter(|reset| request.sent_at >= reset.end);
+        let others = others.filter(|other| reset.is_none_or(|reset| other.replicated_at >= reset.start));
+        let hits = |other: &Usage| match () {
+            () if other.replicated_at <= request.sent_at => other.cost as f64,
             () => other.cost.max(other.hold) as f64,
         };
-        if let Kind::Bucket(_) = limit.kind {
-            let taken_at = |other: &Use| match () {
-                () if other.cost == other.hold => other.decided,
-                () => other.ended,
+        if let LimitType::Bucket(_) = limit.kind {
+            let taken_at = |other: &Usage| match () {
+                () if other.cost == other.hold => other.decided_at,
+                () => other.ended_at,
             };
             let taken = others.map(|other| (taken_at(&other), hits(&other)));
-            return deepest(taken.chain([(request.sent, request.hold as f64)]), |from| {
-                let [one, other] = self.refills(from + self.replication..request.sent);
+            return max_deficit(taken.chain([(request.sent_at, request.hold as f64)]), |from| {
+                let [one, other] = self.refills(from + self.replication_delay..request.sent_at);
                 one.min(other)
             });
         }
-        let weight = |other: &Use| match () {
-            () if limit.window(other.decided) < limit.window(request.sent).saturating_sub(1) => 0.0,
-            () if limit.window(other.decided) < limit.window(request.sent) => limit.weight(request.sent),
+        let weight = |other: &Usage| match () {
+            () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at).saturating_sub(1) => 0.0,
+            () if limit.window_index(other.decided_at) < limit.window_index(request.sent_at) => limit.previous_weight(request.sent_at),
             () => 1.0,
         };
         request.hold as f64 + others.map(|other| weight(&other) * hits(&other)).sum::<f64>()
@@ -207,7 +207,7 @@ impl Model {
     /// Returns this limit for the two sides of a partition together.
     pub(super) fn doubled(&self) -> Self {
         let kind = match self.limit.kind {
-            Kind::Bucket(rate) => Kind::Bucket(2 * rate),
+            LimitType::Bucket(rate) => LimitType::Bucket(2 * rate),
             kind => kind,
         };
         let size = 2 * self.limit.size;
@@ -222,13 +222,13 @@ impl Model {
     }
 
     /// Returns the time in which the nodes apply a reset or a change.
-    pub(super) fn event(&self) -> Option<Range<Duration>> {
+    pub(super) fn event_interval(&self) -> Option<Range<Duration>> {
         let change = self.change.as_ref().map(|(during, _)| during);
         self.reset.as_ref().or(change).cloned()
     }
 
     /// Returns this limit on a single node, which applies each event at one `moment` of it.
-    pub(super) fn on_one_node(&self, moment: Moment) -> Self {
+    pub(super) fn on_one_node(&self, moment: PickTime) -> Self {
         let instant = |during: &Range<Duration>| moment(during)..moment(during);
         Self {
             limit: self.limit,
@@ -240,63 +240,63 @@ impl Model {
             reset: self
                 .reset
                 .as_ref()
-                .map(|during| instant(&(during.start - self.replication..during.end))),
-            replication: Duration::ZERO,
-            precision: Duration::ZERO,
+                .map(|during| instant(&(during.start - self.replication_delay..during.end))),
+            replication_delay: Duration::ZERO,
+            refill_slack: Duration::ZERO,
         }
     }
 }
 
 /// Returns the tokens that a bucket lacks: the most that was `taken` since any time, less the `refill` since then.
-fn deepest(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
+fn max_deficit(taken: impl Iterator<Item = (Duration, f64)>, refill: impl Fn(Duration) -> f64) -> f64 {
     let mut taken = Vec::from_iter(taken);
     taken.sort_by_key(|(at, _)| *at);
-    let (mut sum, mut deepest) = (0.0, 0.0_f64);
+    let (mut sum, mut max_deficit) = (0.0, 0.0_f64);
     for (at, hits) in taken.into_iter().rev() {
         sum += hits;
-        deepest = deepest.max(sum - refill(at));
+        max_deficit = max_deficit.max(sum - refill(at));
     }
-    deepest
+    max_deficit
 }
 
 /// A single node with the limits of one client.
-pub(super) struct OneNode {
+pub(super) struct SingleNode {
     /// Each with the admitted requests.
-    limits: Vec<(Model, Vec<Use>)>,
+    limits: Vec<(LimitModel, Vec<Usage>)>,
     /// The longest wait in the queue.
-    patience: Duration,
+    wait_max: Duration,
     /// The previous request left the queue then.
-    served_until: Duration,
+    last_dequeued_at: Duration,
 }
 
-impl OneNode {
-    pub(super) fn new(limits: impl Iterator<Item = Model>, patience: Duration) -> Self {
+impl SingleNode {
+    pub(super) fn new(limits: impl Iterator<Item = LimitModel>, wait_max: Duration) -> Self {
         Self {
             limits: limits.map(|model| (model, Vec::new())).collect(),
-            patience,
-            served_until: Duration::ZERO,
+            wait_max,
+            last_dequeued_at: Duration::ZERO,
         }
     }
 
     /// Decides the next request, which arrives `at` that time. `under` returns its use of a limit if it is admitted at a time.
-    pub(super) fn admit(&mut self, at: Duration, under: impl Fn(usize, Duration) -> Use) -> Option<Duration> {
-        let mut now = at.max(self.served_until);
+    pub(super) fn admit(&mut self, at: Duration, usage_at: impl Fn(usize, Duration) -> Usage) -> Option<Duration> {
+        let mut now = at.max(self.last_dequeued_at);
         loop {
-            self.served_until = now;
-            let fits = self.limits.iter().enumerate().all(|(place, (model, admitted))| {
-                let request = under(place, now);
+            self.last_dequeued_at = now;
+            let fits = self.limits.iter().enumerate().all(|(index, (model, admitted))| {
+                let request = usage_at(index, now);
                 model.least_usage(admitted.iter().copied(), &request, 0) <= model.largest_size(&request)
             });
             if fits {
-                for (place, (_, admitted)) in self.limits.iter_mut().enumerate() {
-                    admitted.push(under(place, now));
+                for (index, (_, admitted)) in self.limits.iter_mut().enumerate() {
+                    admitted.push(usage_at(index, now));
                 }
                 return Some(now);
             }
             now += Duration::from_millis(2);
             // A queue denies the requests that only a future event would admit.
-            let mut events = self.limits.iter().filter_map(|(model, _)| model.event());
-            if now > at + self.patience || events.any(|event| at < event.start && event.start <= now) {
+            let mut events = self.limits.iter().filter_map(|(model, _)| model.event_interval());
+            if now > at + self.wait_max || events.any(|event| at < event.start && event.start <= now) {
                 return None;
             }
         }

@@ -10,9 +10,9 @@ use weir_core::gossip::LinkState;
 use weir_core::lease::{LeaseIncident, lease_incidents};
 use weir_core::{Algorithm, CountBy, Hits, KeyHash, SyncMode};
 
-use super::model::{Kind, Limit};
-use super::scenario::{Arrival, Counting, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
-use crate::cluster::cpu::{Cpu, DEAD_AFTER};
+use super::model::{LimitType, Limit};
+use super::scenario::{Arrival, HitSource, DENIALS_PER_BAN, MS, Rule, SECOND, Scenario, Situation, TICK};
+use crate::cluster::cpu::{Cpu, FAILURE_TIMEOUT};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::requests::request::{Exchange, Request};
@@ -20,18 +20,18 @@ use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// The CPU time per byte of a datagram.
-const PER_BYTE: Duration = Duration::from_nanos(30);
+const TIME_PER_BYTE: Duration = Duration::from_nanos(30);
 /// The same on a slow node, in nanoseconds. Expensive messages stand for a crowd of other clients.
-const PER_BYTE_WHEN_SLOW: [u64; 3] = [300, 3_000, 10_000];
+const SLOW_NANOS_PER_BYTE: [u64; 3] = [300, 3_000, 10_000];
 /// Membership spreads a change within this time.
-const DETECTION: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(300));
+const DETECTION_DELAY: (Duration, Duration) = (Duration::ZERO, Duration::from_millis(300));
 /// After a stall, the proxy waits at most this long for its node to catch up.
 const CATCH_UP_MAX: Duration = Duration::from_secs(4);
 /// A node that has started is not ready before this time.
 const READY_AFTER: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum ReplyKind {
     Admitted,
     /// By the rule at this place.
     Denied(usize),
@@ -39,28 +39,28 @@ pub(super) enum Verdict {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Answer {
+pub(super) struct Reply {
     pub(super) request: Arrival,
     pub(super) at: Duration,
-    pub(super) verdict: Verdict,
+    pub(super) kind: ReplyKind,
 }
 
-pub(super) struct Run {
+pub(super) struct RunResult {
     /// In the order of the decisions. The requests that waited on a node when it crashed have none.
-    pub(super) answers: Vec<Answer>,
+    pub(super) replies: Vec<Reply>,
     /// The findings that `weir status` shows at the end.
     pub(super) findings: BTreeSet<&'static str>,
     /// The times in which a node changed its arbiters, from the start of the situation on.
-    pub(super) handovers: Vec<Range<Duration>>,
+    pub(super) arbiter_changes: Vec<Range<Duration>>,
     pub(super) datagrams: u64,
 }
 
 enum Step {
     Request(usize),
-    Begin,
-    Change(usize),
-    Membership,
-    Operate,
+    StartSituation,
+    ChangeLimit(usize),
+    UpdateMembership,
+    NextOperation,
 }
 
 /// A step of a restart or of scaling. Each waits for the one before.
@@ -72,24 +72,24 @@ enum Operation {
     Serve(usize),
 }
 
-pub(super) struct Player<'s> {
+pub(super) struct Runner<'s> {
     scenario: &'s Scenario,
     pub(super) world: World,
-    agenda: BTreeMap<(Duration, usize), Step>,
-    serial: usize,
+    steps: BTreeMap<(Duration, usize), Step>,
+    last_step_id: usize,
     requests: Vec<Arrival>,
     /// The nodes that get requests.
     serving: Vec<usize>,
     operations: VecDeque<Operation>,
-    handovers: Vec<Range<Duration>>,
+    arbiter_changes: Vec<Range<Duration>>,
     /// The key whose decisions and lease messages are printed.
-    traced: Option<String>,
+    traced_key: Option<String>,
 }
 
-pub(super) fn play(scenario: &Scenario) -> Run {
-    let mut player = Player::new(scenario);
-    player.play_until(Duration::MAX);
-    player.finish()
+pub(super) fn simulate(scenario: &Scenario) -> RunResult {
+    let mut runner = Runner::new(scenario);
+    runner.run_steps(Duration::MAX);
+    runner.finish()
 }
 
 fn key_of(client: u64) -> KeyHash {
@@ -100,9 +100,9 @@ fn key_of(client: u64) -> KeyHash {
 pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<String> {
     let seconds = period.as_secs();
     let limit = match kind {
-        Kind::Fixed | Kind::Sliding => format!("{size}/{seconds}s"),
-        Kind::Bucket(rate) => format!("{rate}/{seconds}s burst {size}"),
-        Kind::Slots => format!("{size} concurrent"),
+        LimitType::Fixed | LimitType::Sliding => format!("{size}/{seconds}s"),
+        LimitType::Bucket(rate) => format!("{rate}/{seconds}s burst {size}"),
+        LimitType::Concurrency => format!("{size} concurrent"),
     };
     let queue = rule
         .queue
@@ -115,21 +115,21 @@ pub(super) fn limits(rule: &Rule, Limit { kind, size, period }: Limit) -> Vec<St
 
 /// Returns the rules of `scenario`, with this `first` limit.
 fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
-    let rule = |(place, text): (usize, &Rule)| {
-        let limits = limits(text, if place == 0 { first } else { text.limit });
+    let rule = |(index, text): (usize, &Rule)| {
+        let limits = limits(text, if index == 0 { first } else { text.limit });
         // IDs are hashes of names.
-        let name = format!("r{}-{place}", scenario.seed);
+        let name = format!("r{}-{index}", scenario.seed);
         let mut rule = weir_core::Rule::new(name, limits.iter().map(|limit| limit.parse().unwrap()));
         if text.is_shared {
             rule.count_by = CountBy::All;
         }
-        if text.limit.kind == Kind::Sliding {
+        if text.limit.kind == LimitType::Sliding {
             rule.options.algorithm = Algorithm::Sliding;
         }
-        match text.counting {
-            Counting::Requests => {}
-            Counting::Failures => rule.options.hits.statuses = vec!["401".parse().unwrap()],
-            Counting::Responses => rule.options.hits.response_header = Some("x-cost".parse().unwrap()),
+        match text.hit_source {
+            HitSource::Requests => {}
+            HitSource::Failures => rule.options.hits.statuses = vec!["401".parse().unwrap()],
+            HitSource::Responses => rule.options.hits.response_header = Some("x-cost".parse().unwrap()),
         }
         rule
     };
@@ -137,9 +137,9 @@ fn rules(scenario: &Scenario, first: Limit) -> Vec<weir_core::Rule> {
 }
 
 fn cpu(scenario: &Scenario, node: usize) -> Cpu {
-    let (mut cpu, during, variant) = (Cpu::default(), scenario.during.clone(), scenario.seed / 12);
-    cpu.per_byte = PER_BYTE;
-    cpu.per_byte_in_throttle = Duration::from_nanos(PER_BYTE_WHEN_SLOW[(variant % 3) as usize]);
+    let (mut cpu, during, variant) = (Cpu::default(), scenario.interval.clone(), scenario.seed / 12);
+    cpu.time_per_byte = TIME_PER_BYTE;
+    cpu.throttled_time_per_byte = Duration::from_nanos(SLOW_NANOS_PER_BYTE[(variant % 3) as usize]);
     match scenario.situation {
         _ if !scenario.affected.contains(&node) => {}
         Situation::Stall => (cpu.stall, cpu.runs_timers_first) = (during, variant % 2 == 1),
@@ -153,9 +153,9 @@ fn cpu(scenario: &Scenario, node: usize) -> Cpu {
     cpu
 }
 
-impl<'s> Player<'s> {
+impl<'s> Runner<'s> {
     pub(super) fn new(scenario: &'s Scenario) -> Self {
-        let traced = std::env::var("WEIR_SCENARIO_CLIENT").ok();
+        let traced_key = std::env::var("WEIR_SCENARIO_CLIENT").ok();
         let is_lossy = scenario.situation == Situation::Loss;
         let config = WorldConfig {
             link: Link {
@@ -165,8 +165,8 @@ impl<'s> Player<'s> {
                 duplication: if is_lossy { 0.05 } else { 0.0 },
             },
             judge: false,
-            trace: traced.is_some(),
-            detection: DETECTION,
+            trace: traced_key.is_some(),
+            detection: DETECTION_DELAY,
             max_keys: match scenario.situation {
                 Situation::FullTable => 256,
                 _ => u32::try_from(4 * scenario.arrivals.len()).unwrap(),
@@ -182,40 +182,40 @@ impl<'s> Player<'s> {
         for (index, node) in world.nodes.iter_mut().enumerate() {
             node.cpu = Some(cpu(scenario, index));
         }
-        let mut player = Self {
+        let mut runner = Self {
             scenario,
             world,
-            agenda: BTreeMap::new(),
-            serial: 0,
+            steps: BTreeMap::new(),
+            last_step_id: 0,
             requests: scenario.arrivals.clone(),
             serving: (0..scenario.nodes).collect(),
             operations: VecDeque::new(),
-            handovers: Vec::new(),
-            traced: traced.map(|client| format!("{:x?}", key_of(client.parse().unwrap()))),
+            arbiter_changes: Vec::new(),
+            traced_key: traced_key.map(|client| format!("{:x?}", key_of(client.parse().unwrap()))),
         };
-        player.plan(scenario.during.start, Step::Begin);
+        runner.schedule(scenario.interval.start, Step::StartSituation);
         for (id, arrival) in scenario.arrivals.iter().enumerate() {
-            player.plan(arrival.at, Step::Request(id));
+            runner.schedule(arrival.at, Step::Request(id));
         }
-        player
+        runner
     }
 
     /// Plays the steps that are due by `end`.
-    pub(super) fn play_until(&mut self, end: Duration) {
-        while let Some(entry) = self.agenda.first_entry().filter(|entry| entry.key().0 <= end) {
+    pub(super) fn run_steps(&mut self, end: Duration) {
+        while let Some(entry) = self.steps.first_entry().filter(|entry| entry.key().0 <= end) {
             let ((at, _), step) = entry.remove_entry();
             self.run_until(at);
             match step {
                 Step::Request(id) => self.send(id),
-                Step::Begin => self.begin(),
-                Step::Change(node) => self.change(node),
-                Step::Membership => self.world.membership_changed(),
-                Step::Operate => self.operate(),
+                Step::StartSituation => self.start_situation(),
+                Step::ChangeLimit(node) => self.change_limit(node),
+                Step::UpdateMembership => self.world.membership_changed(),
+                Step::NextOperation => self.run_operations(),
             }
         }
     }
 
-    fn finish(mut self) -> Run {
+    fn finish(mut self) -> RunResult {
         let deadline = self.world.now() + 30 * SECOND;
         while self.world.waiting() > 0 {
             let seed = self.scenario.seed;
@@ -225,13 +225,13 @@ impl<'s> Player<'s> {
             );
             self.run_until(self.world.now() + TICK);
         }
-        let answers = self.world.waits.answers.iter().map(|(id, at, decision)| Answer {
+        let replies = self.world.waits.decisions.iter().map(|(id, at, decision)| Reply {
             request: self.requests[*id],
             at: *at,
-            verdict: match decision.denier() {
-                None => Verdict::Admitted,
-                Some(state) if state.is_ban() => Verdict::Banned,
-                Some(state) => Verdict::Denied(state.rule),
+            kind: match decision.denier() {
+                None => ReplyKind::Admitted,
+                Some(state) if state.is_ban() => ReplyKind::Banned,
+                Some(state) => ReplyKind::Denied(state.rule),
             },
         });
         // Membership reports a peer that has died without leaving.
@@ -252,13 +252,13 @@ impl<'s> Player<'s> {
                 .iter()
                 .any(|link| link.state == LinkState::Unreachable);
             findings.extend(is_unreachable.then_some("burst-protection-unreachable"));
-            findings.extend((counters.losses().counters() > 0).then_some("table-full"));
+            findings.extend((counters.losses().lost_counters() > 0).then_some("table-full"));
             findings.extend((counters.bucket_levels_dropped() > 0).then_some("buckets-dropped"));
         }
-        Run {
-            answers: answers.collect(),
+        RunResult {
+            replies: replies.collect(),
             findings,
-            handovers: self.handovers,
+            arbiter_changes: self.arbiter_changes,
             datagrams: self.world.datagrams_sent(),
         }
     }
@@ -267,14 +267,14 @@ impl<'s> Player<'s> {
         loop {
             let (from, before) = (self.world.now(), self.count_handovers());
             self.world.run_until(at.min(from + TICK)).unwrap();
-            if from >= self.scenario.during.start && self.count_handovers() != before {
-                self.handovers.push(from..self.world.now());
+            if from >= self.scenario.interval.start && self.count_handovers() != before {
+                self.arbiter_changes.push(from..self.world.now());
             }
             if self.world.now() >= at {
                 break;
             }
         }
-        let Some(key) = &self.traced else { return };
+        let Some(key) = &self.traced_key else { return };
         for entry in self.world.take_trace().filter(|entry| entry.contains(key)) {
             let lines = entry.lines().enumerate();
             let lines = lines.filter(|(at, line)| *at == 0 || line.contains(key));
@@ -285,9 +285,9 @@ impl<'s> Player<'s> {
         }
     }
 
-    fn plan(&mut self, at: Duration, step: Step) {
-        self.serial += 1;
-        self.agenda.insert((at, self.serial), step);
+    fn schedule(&mut self, at: Duration, step: Step) {
+        self.last_step_id += 1;
+        self.steps.insert((at, self.last_step_id), step);
     }
 
     fn count_handovers(&self) -> u64 {
@@ -298,9 +298,9 @@ impl<'s> Player<'s> {
             .sum()
     }
 
-    fn begin(&mut self) {
+    fn start_situation(&mut self) {
         use Operation::{Drain, Leave, Serve, Start};
-        let (scenario, during) = (self.scenario, self.scenario.during.clone());
+        let (scenario, during) = (self.scenario, self.scenario.interval.clone());
         let (nodes, first) = (scenario.nodes, scenario.affected[0]);
         match scenario.situation {
             Situation::Restarts => {
@@ -320,21 +320,21 @@ impl<'s> Player<'s> {
                     &self.world.nodes[first],
                     self.world.nodes[first].now(during.start).wall,
                 );
-                for (place, _) in scenario.own_rules() {
+                for (index, _) in scenario.client_rules() {
                     for client in self.even_clients() {
-                        node.limiter.reset(place, key_of(client), wall).unwrap();
+                        node.limiter.reset(index, key_of(client), wall).unwrap();
                     }
                 }
-                self.world.announce(first, &[]).unwrap();
+                self.world.wake_gossip(first, &[]).unwrap();
             }
-            Situation::Change => {
+            Situation::LimitChange => {
                 for node in 0..nodes {
-                    self.plan([during.start, during.end][(node + first) % 2], Step::Change(node));
+                    self.schedule([during.start, during.end][(node + first) % 2], Step::ChangeLimit(node));
                 }
             }
-            Situation::Stall if during.start + DEAD_AFTER < during.end => {
-                self.plan(during.start + DEAD_AFTER, Step::Membership);
-                self.plan(during.end, Step::Membership);
+            Situation::Stall if during.start + FAILURE_TIMEOUT < during.end => {
+                self.schedule(during.start + FAILURE_TIMEOUT, Step::UpdateMembership);
+                self.schedule(during.end, Step::UpdateMembership);
             }
             Situation::Crash => {
                 self.serving.retain(|node| *node != first);
@@ -347,14 +347,14 @@ impl<'s> Player<'s> {
             }),
             _ => {}
         }
-        self.operate();
+        self.run_operations();
     }
 
     /// Injects a `fault` that membership notices only by the silence of a node.
     fn inject_silently(&mut self, fault: &Fault) {
-        self.world.config.detection = (DEAD_AFTER, DEAD_AFTER + DETECTION.1);
+        self.world.config.detection = (FAILURE_TIMEOUT, FAILURE_TIMEOUT + DETECTION_DELAY.1);
         self.world.inject(fault);
-        self.world.config.detection = DETECTION;
+        self.world.config.detection = DETECTION_DELAY;
     }
 
     fn even_clients(&self) -> impl Iterator<Item = u64> + use<> {
@@ -362,7 +362,7 @@ impl<'s> Player<'s> {
         (0..=last.unwrap()).step_by(2)
     }
 
-    fn change(&mut self, node: usize) {
+    fn change_limit(&mut self, node: usize) {
         let ((limit, is_for_all), at) = (self.scenario.change, &self.world.nodes[node]);
         let (rules, wall) = (rules(self.scenario, limit), at.now(self.world.now()).wall);
         if is_for_all {
@@ -378,11 +378,11 @@ impl<'s> Player<'s> {
                 written.unwrap();
             }
         }
-        self.world.announce(node, &[]).unwrap();
-        self.world.serve().unwrap();
+        self.world.wake_gossip(node, &[]).unwrap();
+        self.world.poll_woken().unwrap();
     }
 
-    fn operate(&mut self) {
+    fn run_operations(&mut self) {
         while let Some(&operation) = self.operations.front() {
             let (world, now) = (&self.world, self.world.now());
             match operation {
@@ -400,12 +400,12 @@ impl<'s> Player<'s> {
                     self.world.nodes[node].cpu = Some(cpu(self.scenario, node));
                 }
                 Operation::Serve(node)
-                    if now >= world.nodes[node].started() + READY_AFTER
+                    if now >= world.nodes[node].started_at() + READY_AFTER
                         && world.replication(node).is_caught_up() =>
                 {
                     self.serving.push(node);
                 }
-                _ => return self.plan(now + 20 * MS, Step::Operate),
+                _ => return self.schedule(now + 20 * MS, Step::NextOperation),
             }
             self.operations.pop_front();
         }
@@ -418,21 +418,21 @@ impl<'s> Player<'s> {
         }
         let arrival = *request;
         if let Some(at) = self.world.resumes_at(arrival.node) {
-            return self.plan(at, Step::Request(id));
+            return self.schedule(at, Step::Request(id));
         }
         let node = &self.world.nodes[arrival.node];
         let is_behind = !node.limiter.is_in_touch(node.now(now).wall);
-        if is_behind && now < arrival.at.max(self.scenario.during.end) + CATCH_UP_MAX {
-            self.world.announce(arrival.node, &[]).unwrap();
-            return self.plan(now + 5 * MS, Step::Request(id));
+        if is_behind && now < arrival.at.max(self.scenario.interval.end) + CATCH_UP_MAX {
+            self.world.wake_gossip(arrival.node, &[]).unwrap();
+            return self.schedule(now + 5 * MS, Step::Request(id));
         }
         let charges = self
             .scenario
             .rules
             .iter()
             .enumerate()
-            .map(|(place, rule)| Charge {
-                rule: place,
+            .map(|(index, rule)| Charge {
+                rule: index,
                 key: key_of(if rule.is_shared { u64::MAX } else { arrival.client }),
                 hits: Hits::try_new(arrival.hits).unwrap(),
             });
@@ -443,9 +443,9 @@ impl<'s> Player<'s> {
         };
         let exchange = Exchange {
             id: Some(id),
-            lasts: arrival.lasts,
+            duration: arrival.duration,
             cost: arrival.cost,
         };
-        self.world.begin(arrival.node, request, exchange).unwrap();
+        self.world.start_request(arrival.node, request, exchange).unwrap();
     }
 }

@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use super::model::{Kind, LAST, Limit, Model, Moment, OneNode, Use};
+use super::model::{LimitType, LAST, Limit, LimitModel, PickTime, SingleNode, Usage};
 
 pub(super) const MS: Duration = Duration::from_millis(1);
 pub(super) const SECOND: Duration = Duration::from_secs(1);
@@ -18,7 +18,7 @@ const START: Duration = Duration::from_secs(6);
 /// The default of `sync.tick`, with its jitter. A node sends its counts within this time.
 pub(super) const TICK: Duration = Duration::from_millis(110);
 /// A node denies by the last answer of an arbiter for this long, and so can miss a reset or a change.
-const ANSWER_LASTS: Duration = Duration::from_millis(250);
+const ARBITER_REPLY_TTL: Duration = Duration::from_millis(250);
 /// A ban follows this many denials.
 pub(super) const DENIALS_PER_BAN: usize = 5;
 
@@ -33,7 +33,7 @@ pub(super) enum Situation {
     /// An operator resets the clients with even numbers.
     Reset,
     /// The first rule gets another limit, for all clients or for those with even numbers.
-    Change,
+    LimitChange,
     Stall,
     Crash,
     /// One node has 5% of a CPU.
@@ -47,7 +47,7 @@ pub(super) enum Situation {
 
 /// A row of the fault table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Row {
+pub(super) enum FaultClass {
     NoFault,
     FaultyNode,
     Partition,
@@ -61,7 +61,7 @@ impl Situation {
         Self::Restarts,
         Self::Scaling,
         Self::Reset,
-        Self::Change,
+        Self::LimitChange,
         Self::Stall,
         Self::Crash,
         Self::SlowNode,
@@ -70,23 +70,23 @@ impl Situation {
         Self::FullTable,
     ];
 
-    pub(super) fn of(seed: u64) -> Self {
+    pub(super) fn from_seed(seed: u64) -> Self {
         Self::ALL[usize::try_from(seed).unwrap() % Self::ALL.len()]
     }
 
-    pub(super) fn row(self) -> Row {
+    pub(super) fn fault_class(self) -> FaultClass {
         match self {
-            Self::Stall | Self::Crash | Self::SlowNode | Self::SlowCluster => Row::FaultyNode,
-            Self::Partition => Row::Partition,
-            Self::FullTable => Row::FullTable,
-            _ => Row::NoFault,
+            Self::Stall | Self::Crash | Self::SlowNode | Self::SlowCluster => FaultClass::FaultyNode,
+            Self::Partition => FaultClass::Partition,
+            Self::FullTable => FaultClass::FullTable,
+            _ => FaultClass::NoFault,
         }
     }
 }
 
 /// The source of a rule's hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Counting {
+pub(super) enum HitSource {
     Requests,
     /// Only responses with status 401 count.
     Failures,
@@ -97,7 +97,7 @@ pub(super) enum Counting {
 #[derive(Clone, Debug)]
 pub(super) struct Rule {
     pub(super) limit: Limit,
-    pub(super) counting: Counting,
+    pub(super) hit_source: HitSource,
     /// It counts all clients together.
     pub(super) is_shared: bool,
     pub(super) queue: Option<Duration>,
@@ -112,7 +112,7 @@ pub(super) struct Arrival {
     pub(super) client: u64,
     pub(super) hits: u32,
     /// The duration of the exchange, and the cost that its response implies.
-    pub(super) lasts: Duration,
+    pub(super) duration: Duration,
     pub(super) cost: u64,
 }
 
@@ -120,7 +120,7 @@ pub(super) struct Arrival {
 pub(super) struct Scenario {
     pub(super) seed: u64,
     pub(super) situation: Situation,
-    pub(super) during: Range<Duration>,
+    pub(super) interval: Range<Duration>,
     /// At the start, and after [`Situation::Scaling`].
     pub(super) nodes: usize,
     pub(super) final_nodes: usize,
@@ -129,7 +129,7 @@ pub(super) struct Scenario {
     pub(super) affected: Vec<usize>,
     /// A shared rule is the last.
     pub(super) rules: Vec<Rule>,
-    /// The limit after [`Situation::Change`], and whether it is for all clients.
+    /// The limit after [`Situation::LimitChange`], and whether it is for all clients.
     pub(super) change: (Limit, bool),
     /// In the order of their times.
     pub(super) arrivals: Vec<Arrival>,
@@ -137,20 +137,20 @@ pub(super) struct Scenario {
 
 impl Arrival {
     /// Returns its use of `rule` on a single node that admits it `at` that time.
-    pub(super) fn under(&self, rule: &Rule, at: Duration) -> Use {
+    pub(super) fn usage(&self, rule: &Rule, at: Duration) -> Usage {
         let hold = self.hits.into();
-        Use {
-            sent: at,
-            decided: at,
-            counted: if rule.counting == Counting::Requests {
+        Usage {
+            sent_at: at,
+            decided_at: at,
+            counted_at: if rule.hit_source == HitSource::Requests {
                 at
             } else {
-                at + self.lasts
+                at + self.duration
             },
-            ended: at + self.lasts,
-            settled: at + self.lasts,
+            ended_at: at + self.duration,
+            replicated_at: at + self.duration,
             hold,
-            cost: if rule.counting == Counting::Requests {
+            cost: if rule.hit_source == HitSource::Requests {
                 hold
             } else {
                 self.cost
@@ -161,7 +161,7 @@ impl Arrival {
 
 impl Scenario {
     pub(super) fn generate(seed: u64) -> Self {
-        let (rng, situation) = (&mut SmallRng::seed_from_u64(seed), Situation::of(seed));
+        let (rng, situation) = (&mut SmallRng::seed_from_u64(seed), Situation::from_seed(seed));
         // Above 16 nodes, a cluster has several arbiters.
         let nodes = match rng.random_range(0..24) {
             0 => pick(rng, &[16, 17]),
@@ -173,15 +173,15 @@ impl Scenario {
             Situation::Partition => pick(rng, &[150, 400, 1_500, 2_800, 5_000]),
             Situation::SlowNode | Situation::SlowCluster => pick(rng, &[2_000, 5_000]),
             Situation::Crash | Situation::Restarts | Situation::FullTable => 3_000,
-            Situation::Change => pick(rng, &[0, 20, 400]),
+            Situation::LimitChange => pick(rng, &[0, 20, 400]),
             _ => 0,
         };
         let from = START + rng.random_range(1_000..2_000) * MS;
-        let rules = own_rules(rng, situation);
+        let rules = client_rules(rng, situation);
         let mut scenario = Self {
             seed,
             situation,
-            during: from..from + lasts * MS,
+            interval: from..from + lasts * MS,
             nodes,
             final_nodes: match nodes {
                 _ if situation != Situation::Scaling => nodes,
@@ -191,7 +191,7 @@ impl Scenario {
             },
             round_trip: pick(rng, &[1, 1, 1, 4, 10, 40]) * MS,
             affected: affected(rng, situation, nodes),
-            change: changed(rng, &rules[0]),
+            change: changed_limit(rng, &rules[0]),
             rules,
             arrivals: Vec::new(),
         };
@@ -205,42 +205,42 @@ impl Scenario {
     }
 
     /// Returns the time in which a count, a ban or a reset reaches all nodes. A lost one needs some rounds of repair.
-    pub(super) fn replication(&self) -> Duration {
+    pub(super) fn replication_delay(&self) -> Duration {
         let rounds = if self.situation == Situation::Loss { 4 } else { 1 };
         rounds * (TICK + self.round_trip)
     }
 
     /// Returns the model of the rule at `place` for `client`.
-    pub(super) fn model(&self, place: usize, client: u64) -> Model {
-        let (rule, is_even) = (&self.rules[place], client.is_multiple_of(2));
-        let during = self.during.start..self.during.end + ANSWER_LASTS + self.round_trip;
-        let is_changed = self.situation == Situation::Change && place == 0 && (self.change.1 || is_even);
+    pub(super) fn model(&self, index: usize, client: u64) -> LimitModel {
+        let (rule, is_even) = (&self.rules[index], client.is_multiple_of(2));
+        let during = self.interval.start..self.interval.end + ARBITER_REPLY_TTL + self.round_trip;
+        let is_changed = self.situation == Situation::LimitChange && index == 0 && (self.change.1 || is_even);
         let is_reset = self.situation == Situation::Reset && is_even && !rule.is_shared;
         // Queued requests catch up on 50 ms of the rate.
         let catch_up = rule.queue.map_or(MS, |_| 50 * MS);
-        Model {
+        LimitModel {
             limit: rule.limit,
             change: is_changed.then(|| (during.clone(), self.change.0)),
             reset: is_reset.then_some(during),
-            replication: self.replication(),
-            precision: self.round_trip + catch_up,
+            replication_delay: self.replication_delay(),
+            refill_slack: self.round_trip + catch_up,
         }
     }
 
-    pub(super) fn own_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
+    pub(super) fn client_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
         self.rules.iter().enumerate().filter(|(_, rule)| !rule.is_shared)
     }
 
-    pub(super) fn one_node(&self, client: u64, patience: Duration, moment: Moment) -> OneNode {
-        let models = self.own_rules().map(|(place, _)| self.model(place, client));
-        OneNode::new(models.map(|model| model.on_one_node(moment)), patience)
+    pub(super) fn one_node(&self, client: u64, wait: Duration, moment: PickTime) -> SingleNode {
+        let models = self.client_rules().map(|(index, _)| self.model(index, client));
+        SingleNode::new(models.map(|model| model.on_one_node(moment)), wait)
     }
 
     fn add_clients(&mut self, rng: &mut SmallRng) {
         let size = self.rules.iter().map(|rule| rule.limit.size).min().unwrap();
-        let counting = self.rules[0].counting;
-        let hits_max = match counting {
-            Counting::Failures => 1,
+        let hit_source = self.rules[0].hit_source;
+        let hits_max = match hit_source {
+            HitSource::Failures => 1,
             _ => pick(rng, &[1, 1, 1, 2, 5]).min(u32::try_from(size / 2).unwrap()),
         };
         // Nodes without requests notice a fault late.
@@ -252,18 +252,18 @@ impl Scenario {
             id: clients.next().unwrap(),
             nodes: nodes.clone(),
             hits: pick(rng, &[1, hits_max])..hits_max + 1,
-            lasts: pick(rng, lasts) * MS,
-            cost_halves: match counting {
-                Counting::Responses => pick(rng, &[0, 1, 2, 4]),
+            duration: pick(rng, lasts) * MS,
+            cost_halves: match hit_source {
+                HitSource::Responses => pick(rng, &[0, 1, 2, 4]),
                 _ => 2,
             },
         };
-        let (Range { start, end }, size) = (self.during.clone(), usize::try_from(size).unwrap());
+        let (Range { start, end }, size) = (self.interval.clone(), usize::try_from(size).unwrap());
         let every = |period: Duration| {
             let times = (0..).map(move |step| START + step * period);
             times.take_while(move |at| *at < end + 4 * SECOND)
         };
-        let long: &[u32] = if counting == Counting::Failures {
+        let long: &[u32] = if hit_source == HitSource::Failures {
             &[50]
         } else {
             &[50, 800, 2_500]
@@ -274,14 +274,14 @@ impl Scenario {
             pick(rng, &[(37, 1), (530, 14)]),
         );
         for at in every(period * MS) {
-            self.arrivals.extend(heavy.send(rng, at, volley));
+            self.arrivals.extend(heavy.burst(rng, at, volley));
         }
         // A steady client sends only what fits its limits.
         let steady = client(rng, long);
         let mut one_node = self.one_node(steady.id, Duration::ZERO, LAST);
         for at in every(pick(rng, &[110, 290]) * MS) {
-            let request = steady.send(rng, at, 1)[0];
-            let admitted = one_node.admit(at, |place, at| request.under(&self.rules[place], at));
+            let request = steady.burst(rng, at, 1)[0];
+            let admitted = one_node.admit(at, |index, at| request.usage(&self.rules[index], at));
             self.arrivals.extend(admitted.map(|_| request));
         }
         // Bursts of the limit or of more: around the event, and when a recovered node takes its keys back.
@@ -294,7 +294,7 @@ impl Scenario {
         ] {
             let (burst, at) = (client(rng, long), base + rng.random_range(0..spread) * MS);
             let requests = pick(rng, &[size / hits_max as usize, 2 * size + 2]);
-            self.arrivals.extend(burst.send(rng, at, requests));
+            self.arrivals.extend(burst.burst(rng, at, requests));
         }
         // These use a part of their limit before the event, on one node or on all, and return later.
         for first_nodes in [vec![self.affected[0]], nodes.clone()] {
@@ -305,20 +305,20 @@ impl Scenario {
                 nodes: first_nodes,
                 ..returning.clone()
             };
-            self.arrivals.extend(first.send(rng, at, requests));
+            self.arrivals.extend(first.burst(rng, at, requests));
             for base in [start, end + 3 * SECOND] {
                 let (at, requests) = (base + rng.random_range(0..700) * MS, pick(rng, &[size / 2, size]));
-                self.arrivals.extend(returning.send(rng, at, requests));
+                self.arrivals.extend(returning.burst(rng, at, requests));
             }
         }
-        if counting == Counting::Failures {
+        if hit_source == HitSource::Failures {
             // A browser's parallel requests succeed.
             let valid = Client {
                 cost_halves: 0,
                 ..client(rng, &[50])
             };
             for at in every(1_700 * MS) {
-                self.arrivals.extend(valid.send(rng, at, size + 3));
+                self.arrivals.extend(valid.burst(rng, at, size + 3));
             }
         }
         self.arrivals.sort_by_key(|arrival| arrival.at);
@@ -326,13 +326,13 @@ impl Scenario {
 
     /// Adds this many `clients` with one request each.
     pub(super) fn add_crowd(&mut self, rng: &mut SmallRng, clients: u32) {
-        let Range { start, end } = self.during;
+        let Range { start, end } = self.interval;
         self.arrivals.extend((0..clients).map(|index| Arrival {
             at: start + (end - start) * index / clients,
             node: rng.random_range(0..self.nodes),
             client: 100 + u64::from(index),
             hits: 1,
-            lasts: MS,
+            duration: MS,
             cost: 1,
         }));
         self.arrivals.sort_by_key(|arrival| arrival.at);
@@ -344,8 +344,8 @@ impl Scenario {
         for client in 0..=self.arrivals.iter().map(|arrival| arrival.client).max().unwrap() {
             let mut one_node = self.one_node(client, self.rules[0].queue.unwrap_or_default(), LAST);
             for request in self.arrivals.iter().filter(|arrival| arrival.client == client) {
-                let at = one_node.admit(request.at, |place, at| request.under(&self.rules[place], at));
-                admitted.extend(at.map(|at| (at..at + request.lasts.max(SECOND), u64::from(request.hits))));
+                let at = one_node.admit(request.at, |index, at| request.usage(&self.rules[index], at));
+                admitted.extend(at.map(|at| (at..at + request.duration.max(SECOND), u64::from(request.hits))));
             }
         }
         let within = |at| admitted.iter().filter(move |(span, _)| span.contains(at));
@@ -353,7 +353,7 @@ impl Scenario {
             .iter()
             .map(|(span, _)| within(&span.start).map(|(_, hits)| hits).sum());
         let size = 2 * peaks.max().unwrap_or(1_u64);
-        let kind = pick(rng, &[Kind::Fixed, Kind::Bucket(size), Kind::Slots]);
+        let kind = pick(rng, &[LimitType::Fixed, LimitType::Bucket(size), LimitType::Concurrency]);
         self.rules.push(Rule {
             is_shared: true,
             ..Rule::new(Limit {
@@ -370,14 +370,14 @@ struct Client {
     id: u64,
     nodes: Vec<usize>,
     hits: Range<u32>,
-    lasts: Duration,
+    duration: Duration,
     /// The cost of a response, in halves of the request's hits.
     cost_halves: u64,
 }
 
 impl Client {
     /// Returns this many `requests`, at once or within a few milliseconds.
-    fn send(&self, rng: &mut SmallRng, at: Duration, requests: usize) -> Vec<Arrival> {
+    fn burst(&self, rng: &mut SmallRng, at: Duration, requests: usize) -> Vec<Arrival> {
         let spread = pick(rng, &[0, 1, 10]) * MS;
         let request = |_| {
             let hits = rng.random_range(self.hits.clone());
@@ -386,7 +386,7 @@ impl Client {
                 node: pick(rng, &self.nodes),
                 client: self.id,
                 hits,
-                lasts: self.lasts,
+                duration: self.duration,
                 cost: u64::from(hits) * self.cost_halves / 2,
             }
         };
@@ -398,7 +398,7 @@ impl Rule {
     pub(super) fn new(limit: Limit) -> Self {
         Self {
             limit,
-            counting: Counting::Requests,
+            hit_source: HitSource::Requests,
             is_shared: false,
             queue: None,
             ban: None,
@@ -412,36 +412,36 @@ pub(super) fn pick<T: Copy>(rng: &mut SmallRng, values: &[T]) -> T {
 
 fn limit(rng: &mut SmallRng) -> Limit {
     let (kind, period) = match rng.random_range(0..8) {
-        0 | 1 => (Kind::Fixed, pick(rng, &[SECOND, 2 * SECOND, HOUR])),
-        2 => (Kind::Sliding, pick(rng, &[SECOND, 2 * SECOND])),
-        3 => (Kind::Bucket(10), HOUR),
-        4 | 5 => (Kind::Bucket(pick(rng, &[2, 6, 20])), SECOND),
-        _ => (Kind::Slots, SECOND),
+        0 | 1 => (LimitType::Fixed, pick(rng, &[SECOND, 2 * SECOND, HOUR])),
+        2 => (LimitType::Sliding, pick(rng, &[SECOND, 2 * SECOND])),
+        3 => (LimitType::Bucket(10), HOUR),
+        4 | 5 => (LimitType::Bucket(pick(rng, &[2, 6, 20])), SECOND),
+        _ => (LimitType::Concurrency, SECOND),
     };
     let size = pick(rng, &[3, 5, 12, 12, 20, 40]);
     Limit { kind, size, period }
 }
 
-fn own_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
+fn client_rules(rng: &mut SmallRng, situation: Situation) -> Vec<Rule> {
     let mut first = Rule::new(limit(rng));
-    let has_costs = first.limit.kind != Kind::Slots;
+    let has_costs = first.limit.kind != LimitType::Concurrency;
     match rng.random_range(0..8) {
         0 => first.queue = Some(pick(rng, &[300, 1_500]) * MS),
         // A reset also lifts a ban.
         1 if situation != Situation::Reset => first.ban = Some(pick(rng, &[2 * SECOND, HOUR])),
-        2 if has_costs => first.counting = Counting::Failures,
-        3 if has_costs => first.counting = Counting::Responses,
+        2 if has_costs => first.hit_source = HitSource::Failures,
+        3 if has_costs => first.hit_source = HitSource::Responses,
         4 | 5 => return vec![first, Rule::new(limit(rng))],
         _ => {}
     }
     vec![first]
 }
 
-fn changed(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
+fn changed_limit(rng: &mut SmallRng, rule: &Rule) -> (Limit, bool) {
     let size = pick(rng, &[rule.limit.size.div_ceil(2), 2 * rule.limit.size]);
     let limit = match rule.limit.kind {
-        Kind::Bucket(rate) if rng.random_bool(0.5) => Limit {
-            kind: Kind::Bucket(pick(rng, &[rate / 2, 2 * rate])),
+        LimitType::Bucket(rate) if rng.random_bool(0.5) => Limit {
+            kind: LimitType::Bucket(pick(rng, &[rate / 2, 2 * rate])),
             ..rule.limit
         },
         _ => Limit { size, ..rule.limit },
@@ -462,7 +462,7 @@ fn affected(rng: &mut SmallRng, situation: Situation, nodes: usize) -> Vec<usize
 
 impl fmt::Display for Scenario {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (nodes, situation, affected, during) = (self.nodes, self.situation, &self.affected, &self.during);
+        let (nodes, situation, affected, during) = (self.nodes, self.situation, &self.affected, &self.interval);
         write!(
             f,
             "{nodes} nodes {:?} apart, {situation:?} of {affected:?} at {during:?}",
@@ -470,19 +470,19 @@ impl fmt::Display for Scenario {
         )?;
         match situation {
             Situation::Scaling => write!(f, " to {} nodes", self.final_nodes)?,
-            Situation::Change => write!(f, " to {:?}", self.change)?,
+            Situation::LimitChange => write!(f, " to {:?}", self.change)?,
             _ => {}
         }
         for rule in &self.rules {
             write!(f, "; {}", super::run::limits(rule, rule.limit).join(", "))?;
-            f.write_str(if rule.limit.kind == Kind::Sliding {
+            f.write_str(if rule.limit.kind == LimitType::Sliding {
                 ", sliding"
             } else {
                 ""
             })?;
             f.write_str(if rule.is_shared { ", shared" } else { "" })?;
-            if rule.counting != Counting::Requests {
-                write!(f, ", {:?}", rule.counting)?;
+            if rule.hit_source != HitSource::Requests {
+                write!(f, ", {:?}", rule.hit_source)?;
             }
         }
         Ok(())

@@ -44,17 +44,17 @@ const POOL_WARM_UP: Duration = Duration::from_secs(6);
 const POOL_DURATION: Duration = Duration::from_secs(10);
 
 /// After the traffic, what is still on its way is waited for so long.
-const TAIL: Duration = WaitLimits::CAP;
+const DRAIN_TIME: Duration = WaitLimits::CAP;
 
 /// How long a request waits for tokens on a local network, as by default.
-const PATIENCE: Duration = Duration::from_millis(20);
+const TOKEN_WAIT: Duration = Duration::from_millis(20);
 
 /// Clocks are right in a plan; so little of their difference is tolerated that nodes that have just started hold
 /// shares of the first window.
 const SKEW: Duration = Duration::from_millis(200);
 
 /// Virtual time between two looks at the bounds.
-const STEP: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How requests spread over clients and time. They spread over the nodes at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -211,17 +211,17 @@ impl Plan {
         }
         let clients = self.clients()?;
         let duration = self.duration()?;
-        let mut run = Run {
+        let mut run = PlanRun {
             plan: self,
-            world: World::new(self.world(clients), self.seed),
-            traffic: Traffic::new(self, clients),
+            world: World::new(self.world_config(clients), self.seed),
+            traffic: RequestGenerator::new(self, clients),
             offered: HashMap::new(),
-            exact: ExactLimiter::new(self.limit, upstream_delay),
-            replayed: HashMap::new(),
+            reference: ExactLimiter::new(self.limit, upstream_delay),
+            references: HashMap::new(),
             duration,
             upstream_delay,
         };
-        run.world.waits.admitted = run.exact.is_some().then(BTreeMap::new);
+        run.world.waits.admitted = run.reference.is_some().then(BTreeMap::new);
         run.world.set_confirmation_patience(WaitLimits::CAP);
         run.world.waits.measures_convergence = self.mode == SyncMode::Gossip;
         run.world.run_until(self.warm_up())?;
@@ -231,14 +231,14 @@ impl Plan {
             run.world.bytes_sent() - before.0,
             run.world.datagrams_sent() - before.1,
         );
-        let end = run.world.now() + TAIL;
+        let end = run.world.now() + DRAIN_TIME;
         while (run.world.is_following() || run.world.waiting() > 0) && run.world.now() < end {
-            run.world.run_until(run.world.now() + STEP)?;
+            run.world.run_until(run.world.now() + CHECK_INTERVAL)?;
         }
         Ok(PlanOutcome {
             report: run.report(clients, sent),
             burst: self.limit.cost_max().filter(|_| !self.limit.is_window()),
-            upstream_peak: self.is_concurrency().then_some(run.world.waits.slots.peak),
+            upstream_peak: self.is_concurrency().then_some(run.world.waits.exchanges.in_flight_peak),
         })
     }
 
@@ -280,7 +280,7 @@ impl Plan {
             };
         }
         let squared = u64::from(self.nodes).pow(2).max(1);
-        let most = (PEER_COUNTS_MAX / squared / self.windows_held()).max(1);
+        let most = (PEER_COUNTS_MAX / squared / self.retained_windows()).max(1);
         let default = u32::try_from(most.min(100)).unwrap_or(100);
         let clients = self.clients.unwrap_or(default);
         if u64::from(clients) > most {
@@ -294,16 +294,16 @@ impl Plan {
     }
 
     /// Windows whose rows a node holds at once: the present one, and those that ended within the grace.
-    fn windows_held(&self) -> u64 {
+    fn retained_windows(&self) -> u64 {
         let length = self.limit.period.nominal().as_millis().max(1);
         u64::try_from(2_000 / length).unwrap_or(0) + 2
     }
 
-    fn world(&self, clients: u32) -> WorldConfig {
+    fn world_config(&self, clients: u32) -> WorldConfig {
         let rule = Rule::new("planned", [self.limit]);
         // A bucket or concurrency limit takes the room of four rows.
         let rows = if self.limit.is_window() { 1 } else { 4 };
-        let keys = u64::from(clients) * self.windows_held() * 2 * rows;
+        let keys = u64::from(clients) * self.retained_windows() * 2 * rows;
         let window = self.limit.period.window_at(EPOCH);
         WorldConfig {
             max_keys: u32::try_from(keys).unwrap_or(u32::MAX).max(256),
@@ -314,7 +314,7 @@ impl Plan {
                 duplication: 0.0,
             },
             judge: false,
-            bounded: self.bounded(),
+            bounded: self.bounded_config(),
             starts_at: UnixMillis(window.end.0 - self.warm_up().as_millis() as u64),
             ..WorldConfig::quiet(usize::from(self.nodes), vec![rule], self.mode)
         }
@@ -322,7 +322,7 @@ impl Plan {
 }
 
 impl Plan {
-    fn bounded(&self) -> Option<BoundedWorld> {
+    fn bounded_config(&self) -> Option<BoundedWorld> {
         let roster = RosterConfig {
             skew: SKEW,
             min_roster: usize::from(self.nodes / 2 + 1),
@@ -337,29 +337,29 @@ impl Plan {
     }
 }
 
-struct Run<'a> {
+struct PlanRun<'a> {
     plan: &'a Plan,
     world: World,
-    traffic: Traffic,
+    traffic: RequestGenerator,
     /// For a window: the requests offered.
     offered: HashMap<RowKey, u64>,
     /// For other limits: the reference for a new client.
-    exact: Option<ExactLimiter>,
+    reference: Option<ExactLimiter>,
     /// Each client's reference, and the requests that it has admitted.
-    replayed: HashMap<KeyHash, (ExactLimiter, u64)>,
+    references: HashMap<KeyHash, (ExactLimiter, u64)>,
     duration: Duration,
     upstream_delay: Duration,
 }
 
-impl Run<'_> {
+impl PlanRun<'_> {
     fn offer_all(&mut self) -> Result<(), PlanError> {
         let start = self.plan.warm_up();
         let mut checked = start;
         loop {
             let (at, key, node) = self.traffic.next();
             let until = (start + at).min(start + self.duration);
-            while checked + STEP < until {
-                checked += STEP;
+            while checked + CHECK_INTERVAL < until {
+                checked += CHECK_INTERVAL;
                 self.world.run_until(checked)?;
                 if self.world.datagrams_sent() > DATAGRAMS_MAX {
                     return Err(PlanError::Datagrams {
@@ -377,8 +377,8 @@ impl Run<'_> {
     }
 
     fn offer(&mut self, node: usize, key: KeyHash) -> Result<(), PlanError> {
-        if let Some(exact) = &self.exact {
-            let (limiter, admitted) = self.replayed.entry(key).or_insert_with(|| (exact.clone(), 0));
+        if let Some(exact) = &self.reference {
+            let (limiter, admitted) = self.references.entry(key).or_insert_with(|| (exact.clone(), 0));
             *admitted += u64::from(limiter.admits(self.world.now()));
         } else {
             let period = self.plan.limit.period;
@@ -394,9 +394,9 @@ impl Run<'_> {
             key,
             hits: Hits::ONE,
         };
-        let wait = WaitLimits::for_tokens(PATIENCE, 2 * self.plan.delay);
+        let wait = WaitLimits::for_tokens(TOKEN_WAIT, 2 * self.plan.delay);
         self.world
-            .arrive_for(node, Request::of(charge, wait), self.upstream_delay)?;
+            .arrive_for(node, Request::single(charge, wait), self.upstream_delay)?;
         Ok(())
     }
 
@@ -415,10 +415,10 @@ impl Run<'_> {
     /// Returns the requests that an exact limiter admits, and [`PlanReport::worst_ratio`].
     fn accuracy(&self) -> (u64, f64) {
         if let Some(admitted) = &self.world.waits.admitted {
-            let ratios = self.replayed.iter().map(|(key, (_, exact))| {
+            let ratios = self.references.iter().map(|(key, (_, exact))| {
                 admitted.get(key).copied().unwrap_or(0) as f64 / (*exact).max(1) as f64
             });
-            let ideal = self.replayed.values().map(|(_, exact)| exact).sum();
+            let ideal = self.references.values().map(|(_, exact)| exact).sum();
             return (ideal, ratios.fold(0.0, f64::max));
         }
         let limit = self.plan.limit.limit.hits();
@@ -461,17 +461,17 @@ impl Run<'_> {
 }
 
 /// Requests, one after the other.
-struct Traffic {
+struct RequestGenerator {
     rng: SmallRng,
     rate: f64,
     nodes: usize,
     pattern: Pattern,
     /// The share of requests that come from this client or one before it.
-    cumulative: Vec<f64>,
-    at: f64,
+    client_cdf: Vec<f64>,
+    elapsed_seconds: f64,
 }
 
-impl Traffic {
+impl RequestGenerator {
     fn new(plan: &Plan, clients: u32) -> Self {
         let weight = |client: u32| match plan.pattern {
             Pattern::Zipf => 1.0 / f64::from(client + 1),
@@ -479,7 +479,7 @@ impl Traffic {
         };
         let total: f64 = (0..clients).map(weight).sum();
         let mut sum = 0.0;
-        let cumulative = (0..clients).map(|client| {
+        let client_cdf = (0..clients).map(|client| {
             sum += weight(client) / total;
             sum
         });
@@ -489,21 +489,21 @@ impl Traffic {
             rate: f64::from(plan.rate),
             nodes: usize::from(plan.nodes),
             pattern: plan.pattern,
-            cumulative: cumulative.collect(),
-            at: 0.0,
+            client_cdf: client_cdf.collect(),
+            elapsed_seconds: 0.0,
         }
     }
 
     /// When, who, and to which node.
     fn next(&mut self) -> (Duration, KeyHash, usize) {
-        self.at += -(1.0 - self.rng.random::<f64>()).ln() / self.rate;
+        self.elapsed_seconds += -(1.0 - self.rng.random::<f64>()).ln() / self.rate;
         let at = match self.pattern {
-            Pattern::Burst => self.at.floor() + self.at.fract() / 100.0,
-            _ => self.at,
+            Pattern::Burst => self.elapsed_seconds.floor() + self.elapsed_seconds.fract() / 100.0,
+            _ => self.elapsed_seconds,
         };
         let share = self.rng.random::<f64>();
-        let client = self.cumulative.partition_point(|sum| *sum < share);
-        let client = client.min(self.cumulative.len().saturating_sub(1)) as u128;
+        let client = self.client_cdf.partition_point(|sum| *sum < share);
+        let client = client.min(self.client_cdf.len().saturating_sub(1)) as u128;
         let key = KeyHash(client.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1);
         (
             Duration::from_secs_f64(at),

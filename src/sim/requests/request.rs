@@ -55,7 +55,7 @@ impl std::ops::AddAssign for WaitReport {
 
 impl Request {
     /// A request with one charge, whose client waits for the answer.
-    pub(crate) fn of(charge: Charge, wait: Duration) -> Self {
+    pub(crate) fn single(charge: Charge, wait: Duration) -> Self {
         Self {
             charges: [charge].as_slice().into(),
             wait,
@@ -78,10 +78,10 @@ impl WaitReport {
 /// What happens to a request once it is admitted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Exchange {
-    /// Identifies it in [`Waits::answers`].
+    /// Identifies it in [`Waits::decisions`].
     pub(crate) id: Option<usize>,
     /// How long it keeps its concurrency slots and its holds.
-    pub(crate) lasts: Duration,
+    pub(crate) duration: Duration,
     /// The cost that its response implies, for the rules that count responses.
     pub(crate) cost: u64,
 }

@@ -8,15 +8,15 @@ use weir_core::lease::Permit;
 
 /// See the module.
 #[derive(Default)]
-pub(crate) struct Slots {
-    pub(crate) held: BTreeMap<u64, Held>,
+pub(crate) struct ActiveExchanges {
+    pub(crate) by_id: BTreeMap<u64, ActiveExchange>,
     pub(crate) in_flight: BTreeMap<KeyHash, usize>,
-    pub(crate) serial: u64,
+    pub(crate) last_id: u64,
     /// The most exchanges of one client that were in flight at once.
-    pub(crate) peak: usize,
+    pub(crate) in_flight_peak: usize,
 }
 
-pub(crate) struct Held {
+pub(crate) struct ActiveExchange {
     pub(crate) node: usize,
     pub(crate) client: KeyHash,
     pub(crate) permit: Permit,
@@ -24,15 +24,15 @@ pub(crate) struct Held {
     pub(crate) cost: u64,
 }
 
-impl Slots {
+impl ActiveExchanges {
     #[cfg(test)]
     pub(crate) fn has_requests(&self, node: usize) -> bool {
-        self.held.values().any(|held| held.node == node)
+        self.by_id.values().any(|held| held.node == node)
     }
 
     /// Ends the exchanges of a node that has stopped.
     pub(crate) fn abandon(&mut self, node: usize) {
-        for (_, held) in self.held.extract_if(.., |_, held| held.node == node) {
+        for (_, held) in self.by_id.extract_if(.., |_, held| held.node == node) {
             self.in_flight.entry(held.client).and_modify(|count| *count -= 1);
         }
     }

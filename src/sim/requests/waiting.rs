@@ -9,13 +9,13 @@ use weir_core::KeyHash;
 use weir_core::decide::{Admission, Decision};
 
 use crate::requests::request::{Exchange, Request, WaitReport};
-use crate::requests::slots::Slots;
+use crate::requests::slots::ActiveExchanges;
 
 /// A request that waits.
 pub(crate) struct Waiter {
     pub(crate) node: usize,
     pub(crate) request: Request,
-    pub(crate) since: Duration,
+    pub(crate) arrived_at: Duration,
     pub(crate) exchange: Exchange,
     pub(crate) admission: Admission,
     /// The deadline for which an event is scheduled.
@@ -24,10 +24,10 @@ pub(crate) struct Waiter {
 
 /// Those who wait, and whom to look at.
 #[derive(Default)]
-pub(crate) struct Waits {
+pub(crate) struct RequestTracker {
     pub(crate) waiters: BTreeMap<u64, Waiter>,
-    pub(crate) rung: Arc<Mutex<VecDeque<u64>>>,
-    serial: u64,
+    pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
+    last_id: u64,
     pub(crate) report: WaitReport,
     /// Follow admissions near the limit until every node knows of them.
     pub(crate) measures_convergence: bool,
@@ -36,45 +36,45 @@ pub(crate) struct Waits {
     /// The admitted requests of each client, if they are kept.
     pub(crate) admitted: Option<BTreeMap<KeyHash, u64>>,
     /// The decisions of the exchanges that have an ID, with their times.
-    pub(crate) answers: Vec<(usize, Duration, Decision)>,
-    pub(crate) slots: Slots,
+    pub(crate) decisions: Vec<(usize, Duration, Decision)>,
+    pub(crate) exchanges: ActiveExchanges,
 }
 
 /// Says which request was woken.
-pub(crate) struct Bell {
-    pub(crate) waiter: u64,
-    pub(crate) rung: Arc<Mutex<VecDeque<u64>>>,
+pub(crate) struct RequestWaker {
+    pub(crate) waiter_id: u64,
+    pub(crate) woken: Arc<Mutex<VecDeque<u64>>>,
 }
 
-impl Wake for Bell {
+impl Wake for RequestWaker {
     fn wake(self: Arc<Self>) {
-        lock(&self.rung).push_back(self.waiter);
+        lock(&self.woken).push_back(self.waiter_id);
     }
 }
 
-pub(crate) fn lock(rung: &Mutex<VecDeque<u64>>) -> MutexGuard<'_, VecDeque<u64>> {
-    rung.lock().unwrap_or_else(PoisonError::into_inner)
+pub(crate) fn lock(woken: &Mutex<VecDeque<u64>>) -> MutexGuard<'_, VecDeque<u64>> {
+    woken.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Waits {
+impl RequestTracker {
     /// Adds a request that waits, and returns its id.
     pub(crate) fn insert(&mut self, waiter: Waiter) -> u64 {
-        self.serial += 1;
-        self.waiters.insert(self.serial, waiter);
-        self.serial
+        self.last_id += 1;
+        self.waiters.insert(self.last_id, waiter);
+        self.last_id
     }
 
     /// Returns whether requests wait at `node`, or have its slots or holds.
     #[cfg(test)]
     pub(crate) fn has_requests(&self, node: usize) -> bool {
-        self.waiters.values().any(|waiter| waiter.node == node) || self.slots.has_requests(node)
+        self.waiters.values().any(|waiter| waiter.node == node) || self.exchanges.has_requests(node)
     }
 
     /// Drops all who wait at `node`.
     pub(crate) fn abandon(&mut self, node: usize) {
         let before = self.waiters.len();
         self.waiters.retain(|_, waiter| waiter.node != node);
-        self.slots.abandon(node);
+        self.exchanges.abandon(node);
         self.report.gone += (before - self.waiters.len()) as u64;
     }
 }

@@ -6,7 +6,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::{Charge, WaitLimits};
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, WindowLimit};
+use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode, WindowLimit};
 
 use crate::checks::oracle::Violation;
 use crate::cluster::fault::{Fault, FaultReport};
@@ -47,10 +47,10 @@ pub struct ScheduleReport {
 }
 
 /// After the network has healed, agreement must come within this.
-const CONVERGES_WITHIN: Duration = Duration::from_secs(8);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A cluster has formed by then.
-const FORMS_WITHIN: Duration = Duration::from_secs(2);
+const FORMATION_TIME: Duration = Duration::from_secs(2);
 
 impl Schedule {
     /// The schedule of `seed`.
@@ -72,9 +72,9 @@ impl Schedule {
             mends: true,
         };
         match rng.random_range(0..20) {
-            0..=3 => schedule.overflow(&mut rng),
-            4 => schedule.flood(&mut rng),
-            5 => schedule.restart_all(&mut rng),
+            0..=3 => schedule.add_overflow(&mut rng),
+            4 => schedule.add_flood(&mut rng),
+            5 => schedule.add_restarts(&mut rng),
             _ => {}
         }
         schedule
@@ -86,17 +86,17 @@ impl Schedule {
     pub fn lossy(seed: u64) -> Self {
         let mut rng = SmallRng::seed_from_u64(seed);
         let limit = "1000/hour".parse().expect("a valid limit");
-        let quiet = WorldConfig::quiet(10, vec![simulated(vec![limit])], SyncMode::Gossip);
-        let significance = Significance {
+        let quiet = WorldConfig::quiet(10, vec![simulated_rule(vec![limit])], SyncMode::Gossip);
+        let significance = SendThresholds {
             epsilon_permille: 0,
-            ..Significance::default()
+            ..SendThresholds::default()
         };
         let (clients, count) = (rng.random_range(1..=100), rng.random_range(100..=1_000));
         let mut requests = random_requests(&mut rng, Duration::from_secs(3), clients, count);
         // The cluster has formed before the first.
-        requests.iter_mut().for_each(|(at, ..)| *at += FORMS_WITHIN);
+        requests.iter_mut().for_each(|(at, ..)| *at += FORMATION_TIME);
         Self {
-            heals_at: requests.last().map_or(FORMS_WITHIN, |(at, ..)| *at),
+            heals_at: requests.last().map_or(FORMATION_TIME, |(at, ..)| *at),
             world: WorldConfig {
                 significance,
                 replication: ReplicationConfig {
@@ -121,7 +121,7 @@ impl Schedule {
     }
 
     /// More clients than a table has rows.
-    fn overflow(&mut self, rng: &mut SmallRng) {
+    fn add_overflow(&mut self, rng: &mut SmallRng) {
         self.overflows = true;
         self.world.max_keys = rng.random_range(64..=256);
         let rows = u64::from(self.world.max_keys);
@@ -131,7 +131,7 @@ impl Schedule {
     }
 
     /// Rolling restarts of nodes, some of them at once, whose logs are longer than one answer to a digest.
-    fn restart_all(&mut self, rng: &mut SmallRng) {
+    fn add_restarts(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 16_384;
         let clients = rng.random_range(1_000..=3_000);
         let count = rng.random_range(clients..=2 * clients);
@@ -150,7 +150,7 @@ impl Schedule {
     }
 
     /// A peer that makes up more rows than a table holds.
-    fn flood(&mut self, rng: &mut SmallRng) {
+    fn add_flood(&mut self, rng: &mut SmallRng) {
         self.world.max_keys = 512;
         let floods = [
             Flood::Keys,
@@ -177,8 +177,8 @@ fn random_world(rng: &mut SmallRng, nodes: usize) -> WorldConfig {
     } else {
         vec![limit]
     };
-    let rule = simulated(windows);
-    let significance = Significance {
+    let rule = simulated_rule(windows);
+    let significance = SendThresholds {
         alpha_permille: rng.random_range(50..=900),
         epsilon_permille: if rng.random_bool(0.5) { 0 } else { 10 },
     };
@@ -203,7 +203,7 @@ fn random_world(rng: &mut SmallRng, nodes: usize) -> WorldConfig {
     }
 }
 
-pub(crate) fn simulated(windows: Vec<WindowLimit>) -> Rule {
+pub(crate) fn simulated_rule(windows: Vec<WindowLimit>) -> Rule {
     Rule::new("simulated", windows)
 }
 
@@ -276,7 +276,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
                 key,
                 hits: Hits::ONE,
             };
-            world.arrive(*node, Request::of(charge, Duration::ZERO))?;
+            world.arrive(*node, Request::single(charge, Duration::ZERO))?;
         }
     }
     for (at, fault) in faults {
@@ -289,7 +289,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
     if schedule.mends {
         world.heal();
     }
-    let converged_after = settle(world, schedule)?;
+    let converged_after = await_convergence(world, schedule)?;
     world.check_claims()?;
     world.check_kept()?;
     world.check_flood()?;
@@ -305,7 +305,7 @@ fn drive(world: &mut World, schedule: &Schedule) -> Result<ScheduleReport, Viola
     })
 }
 
-fn settle(world: &mut World, schedule: &Schedule) -> Result<Duration, Violation> {
+fn await_convergence(world: &mut World, schedule: &Schedule) -> Result<Duration, Violation> {
     let step = Duration::from_millis(10);
     loop {
         world.run_until(world.now() + step)?;
@@ -320,7 +320,7 @@ fn settle(world: &mut World, schedule: &Schedule) -> Result<Duration, Violation>
         });
         match agreed {
             Ok(()) => return Ok(world.now() - schedule.heals_at),
-            Err(violation) if world.now() >= schedule.heals_at + CONVERGES_WITHIN => return Err(violation),
+            Err(violation) if world.now() >= schedule.heals_at + CONVERGENCE_TIMEOUT => return Err(violation),
             Err(_) => {}
         }
     }

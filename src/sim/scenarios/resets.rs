@@ -39,7 +39,7 @@ pub struct ResetReport {
 
 /// What happened to one client.
 #[derive(Debug, Default)]
-struct History {
+struct ClientHistory {
     /// Hits by the resets that the node knew of, and by the replica that admitted them.
     admitted: BTreeMap<u64, BTreeMap<ReplicaId, u64>>,
     /// By the replica that was told.
@@ -51,12 +51,12 @@ const CLIENTS: u64 = 4;
 /// The network is whole from then on.
 const HEALS_AT: Duration = Duration::from_secs(6);
 /// All agree so long after it.
-const SETTLES_WITHIN: Duration = Duration::from_secs(8);
+const CONVERGENCE_TIME: Duration = Duration::from_secs(8);
 
-struct Run {
+struct ResetRun {
     world: World,
     rng: SmallRng,
-    clients: BTreeMap<KeyHash, History>,
+    clients: BTreeMap<KeyHash, ClientHistory>,
     report: ResetReport,
 }
 
@@ -79,37 +79,37 @@ pub fn run_resets(seed: u64) -> Result<ResetReport, Violation> {
     };
     let clients =
         (1..=CLIENTS).map(|n| KeyHash(u128::from(n).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060) | 1));
-    let mut run = Run {
+    let mut run = ResetRun {
         world: World::new(config, seed),
         rng,
-        clients: clients.map(|key| (key, History::default())).collect(),
+        clients: clients.map(|key| (key, ClientHistory::default())).collect(),
         report: ResetReport::default(),
     };
-    run.play()?;
+    run.run_steps()?;
     run.world.heal();
-    run.world.run_until(HEALS_AT + SETTLES_WITHIN / 2)?;
-    run.revive();
-    run.world.run_until(HEALS_AT + SETTLES_WITHIN)?;
-    run.judge_all()?;
-    run.replay()?;
-    run.judge_all()?;
+    run.world.run_until(HEALS_AT + CONVERGENCE_TIME / 2)?;
+    run.restart_if_empty();
+    run.world.run_until(HEALS_AT + CONVERGENCE_TIME)?;
+    run.check_converged()?;
+    run.replay_old_counts()?;
+    run.check_converged()?;
     run.report.faults = run.world.faults();
     Ok(run.report)
 }
 
-impl Run {
+impl ResetRun {
     /// Requests, resets and faults, one every few milliseconds.
-    fn play(&mut self) -> Result<(), Violation> {
+    fn run_steps(&mut self) -> Result<(), Violation> {
         self.world.run_until(Duration::from_secs(1))?;
         while self.world.now() < HEALS_AT {
             let next = self.world.now() + Duration::from_millis(self.rng.random_range(1..=40));
             self.world.run_until(next)?;
-            if self.revive() {
+            if self.restart_if_empty() {
                 continue;
             }
             match self.rng.random_range(0..100) {
                 0..=5 => self.reset()?,
-                6..=9 => self.disturb(),
+                6..=9 => self.inject_fault(),
                 _ => self.request()?,
             }
         }
@@ -117,7 +117,7 @@ impl Run {
     }
 
     /// Starts a node where none is left: the last ones had been leaving when others crashed.
-    fn revive(&mut self) -> bool {
+    fn restart_if_empty(&mut self) -> bool {
         let is_empty = self.world.alive().is_empty();
         if is_empty {
             self.world.inject(&Fault::Restart { node: 0 });
@@ -125,7 +125,7 @@ impl Run {
         is_empty
     }
 
-    fn disturb(&mut self) {
+    fn inject_fault(&mut self) {
         let alive = self.world.alive();
         let node = alive[self.rng.random_range(0..alive.len())];
         let lasts = Duration::from_millis(self.rng.random_range(100..=3_000));
@@ -146,7 +146,7 @@ impl Run {
         self.world.inject(&fault);
     }
 
-    fn somebody(&mut self) -> (usize, KeyHash) {
+    fn pick_target(&mut self) -> (usize, KeyHash) {
         let alive = self.world.alive();
         let node = alive[self.rng.random_range(0..alive.len())];
         let client = self.rng.random_range(0..self.clients.len());
@@ -154,8 +154,8 @@ impl Run {
     }
 
     fn request(&mut self) -> Result<(), Violation> {
-        let (node, client) = self.somebody();
-        let known = known(self.world.node(node), self.row(), client);
+        let (node, client) = self.pick_target();
+        let known = known_resets(self.world.node(node), self.rule_and_window(), client);
         let decision = self.world.request(node, 0, client, Hits::ONE)?;
         let history = self.clients.get_mut(&client).expect("a client");
         if decision.outcome == Outcome::Admitted {
@@ -168,12 +168,12 @@ impl Run {
                 .entry(replica)
                 .or_default() += 1;
         }
-        self.judge(node, client)
+        self.check_client(node, client)
     }
 
     fn reset(&mut self) -> Result<(), Violation> {
-        let (node, client) = self.somebody();
-        let before = known(self.world.node(node), self.row(), client);
+        let (node, client) = self.pick_target();
+        let before = known_resets(self.world.node(node), self.rule_and_window(), client);
         let history = self.clients.get_mut(&client).expect("a client");
         let all: u64 = history.resets.values().sum();
         self.report.resets += 1;
@@ -181,23 +181,23 @@ impl Run {
         let replica = self.world.node(node).replica.clone();
         *history.resets.entry(replica).or_default() += 1;
         self.world.reset(node, 0, client)?;
-        if known(self.world.node(node), self.row(), client) != before + 1 {
+        if known_resets(self.world.node(node), self.rule_and_window(), client) != before + 1 {
             return Err(self.world.violation(format!("n{node} forgot a reset at once")));
         }
-        self.judge(node, client)
+        self.check_client(node, client)
     }
 
     /// The rule, and the day that all of it happens on.
-    fn row(&self) -> (RuleId, Window) {
+    fn rule_and_window(&self) -> (RuleId, Window) {
         let window = Period::Day.window_at(self.world.true_wall());
         (self.world.rule(0).id(Period::Day), window)
     }
 
     /// What `node` counts of `client` was admitted since the resets that it knows of.
-    fn judge(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
+    fn check_client(&self, node: usize, client: KeyHash) -> Result<(), Violation> {
         let at = self.world.node(node);
-        let known = known(at, self.row(), client);
-        let counted = counted(at, self.row(), client);
+        let known = known_resets(at, self.rule_and_window(), client);
+        let counted = counted_hits(at, self.rule_and_window(), client);
         let since = self.clients[&client].admitted.get(&known);
         let since: u64 = since.into_iter().flat_map(BTreeMap::values).sum();
         if counted > since {
@@ -209,7 +209,7 @@ impl Run {
     }
 
     /// All know the same, and no less than they should.
-    fn judge_all(&self) -> Result<(), Violation> {
+    fn check_converged(&self) -> Result<(), Violation> {
         let alive = self.world.alive();
         let living = |replica: &ReplicaId| {
             alive
@@ -219,7 +219,7 @@ impl Run {
         for (client, history) in &self.clients {
             let resets = alive
                 .iter()
-                .map(|node| known(self.world.node(*node), self.row(), *client));
+                .map(|node| known_resets(self.world.node(*node), self.rule_and_window(), *client));
             let resets: Vec<u64> = resets.collect();
             let least: u64 = history
                 .resets
@@ -239,8 +239,8 @@ impl Run {
             let since: Vec<_> = since.into_iter().flatten().collect();
             let least: u64 = since.iter().filter(|(by, _)| living(by)).map(|(_, n)| *n).sum();
             for node in &alive {
-                self.judge(*node, *client)?;
-                let counted = counted(self.world.node(*node), self.row(), *client);
+                self.check_client(*node, *client)?;
+                let counted = counted_hits(self.world.node(*node), self.rule_and_window(), *client);
                 if counted < least {
                     let what = format!(
                         "n{node} counts {counted} of {client}, {least} were admitted since its reset"
@@ -253,18 +253,18 @@ impl Run {
     }
 
     /// Somebody sends to everybody that each client had used up its limit, as it may have had before its resets.
-    fn replay(&mut self) -> Result<(), Violation> {
-        let (rule, window) = self.row();
+    fn replay_old_counts(&mut self) -> Result<(), Violation> {
+        let (rule, window) = self.rule_and_window();
         let old = ReplicaId {
             node: "n0000".parse().expect("a valid id"),
             generation: Generation(1),
         };
         // A reset that died with its node is none: such a client still has its counts.
-        let anybody = self.world.node(self.world.alive()[0]);
+        let first_node = self.world.node(self.world.alive()[0]);
         let was_reset = self
             .clients
             .iter()
-            .filter(|(client, _)| known(anybody, (rule, window), **client) > 0);
+            .filter(|(client, _)| known_resets(first_node, (rule, window), **client) > 0);
         let rows = (1..).zip(was_reset).map(|(version, (client, _))| DeltaRow {
             version,
             subject: None,
@@ -298,12 +298,12 @@ impl Run {
 }
 
 /// How many resets of `client` a node knows of.
-fn known(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
+fn known_resets(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
     node.limiter.counters().resets(rule, window, client)
 }
 
 /// What a node counts of `client`.
-fn counted(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
+fn counted_hits(node: &Node, (rule, window): (RuleId, Window), client: KeyHash) -> u64 {
     let counters = node.limiter.counters();
     let key = counters.present_key(rule, window, client);
     let row = counters.find(&RowKey { rule, window, key });

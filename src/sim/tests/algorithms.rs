@@ -120,12 +120,12 @@ fn measure(
                 break;
             }
             arrivals.push(world.now());
-            let request = Request::of(CHARGE, Duration::ZERO);
+            let request = Request::single(CHARGE, Duration::ZERO);
             world
                 .arrive_for(rng.random_range(0..NODES), request, UPSTREAM_DELAY)
                 .unwrap();
         }
-        peaks.push(std::mem::take(&mut world.waits.slots.peak));
+        peaks.push(std::mem::take(&mut world.waits.exchanges.in_flight_peak));
     }
     let log = world.waits.log.iter().flatten();
     let admitted = log.filter(|(.., decision)| decision.outcome == Outcome::Admitted);

@@ -11,7 +11,7 @@ use crate::scenarios::bounded::{BoundedReport, BoundedSchedule, Spread, run_boun
 use crate::world::config::Sabotage;
 
 /// What the schedule of `seed` came to; with the end of its trace if it breaks an invariant.
-fn report_of(seed: u64) -> Result<BoundedReport, String> {
+fn run_seed(seed: u64) -> Result<BoundedReport, String> {
     let mut schedule = BoundedSchedule::random(seed);
     run_bounded(&schedule, seed).map_err(|(violation, _)| {
         schedule.world.trace = true;
@@ -22,11 +22,11 @@ fn report_of(seed: u64) -> Result<BoundedReport, String> {
 }
 
 /// The reports of so many seeds from `first` on, on all cores.
-fn reports(first: u64, count: u64) -> Vec<Result<BoundedReport, String>> {
+fn run_seeds(first: u64, count: u64) -> Vec<Result<BoundedReport, String>> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let seeds = |from| (first..first + count).skip(from).step_by(threads);
-        let run = |from| scope.spawn(move || seeds(from).map(report_of).collect::<Vec<_>>());
+        let run = |from| scope.spawn(move || seeds(from).map(run_seed).collect::<Vec<_>>());
         let runs: Vec<_> = (0..threads).map(run).collect();
         let reports = runs.into_iter().flat_map(|run| run.join().expect("no panic"));
         reports.collect()
@@ -40,7 +40,7 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
     let mut waits = WaitReport::default();
     let (mut judged, mut filled, mut granted, mut unjudged) = (0, 0, 0, 0);
     let mut broken = Vec::new();
-    for report in reports(first, count) {
+    for report in run_seeds(first, count) {
         match report {
             Ok(report) => {
                 faults += report.faults;
@@ -110,7 +110,7 @@ fn no_schedule_admits_more_than_the_limit_and_all_of_it_once_the_network_heals()
 }
 
 /// The first of the schedules that admits more than a limit, or may, when `sabotage` is done, and how.
-fn caught(sabotage: Sabotage) -> Option<(u64, String)> {
+fn find_violation(sabotage: Sabotage) -> Option<(u64, String)> {
     (0..env("WEIR_SABOTAGED", 4_000)).find_map(|seed| {
         let mut schedule = BoundedSchedule::random(seed);
         // That less than the limit is admitted when rules are broken is not what is looked for.
@@ -127,20 +127,20 @@ fn caught(sabotage: Sabotage) -> Option<(u64, String)> {
 }
 
 #[test]
-fn the_judge_sees_each_rule_that_is_broken() {
+fn the_checks_detect_each_kind_of_sabotage() {
     for sabotage in [
         Sabotage::Undeducted,
         Sabotage::Undated,
         Sabotage::Undeparted,
         Sabotage::Incomplete,
     ] {
-        let (seed, what) = caught(sabotage).unwrap_or_else(|| panic!("{sabotage:?} was not seen"));
+        let (seed, what) = find_violation(sabotage).unwrap_or_else(|| panic!("{sabotage:?} was not seen"));
         println!("{sabotage:?}: seed {seed}: {what}");
     }
 }
 
 #[test]
-fn a_burst_of_requests_that_no_node_has_the_rights_for_spends_the_limit() {
+fn a_burst_that_needs_token_transfers_spends_the_limit() {
     // Grants cross each other on their way, and rights that were given are nobody's admission.
     for (nodes, limit, hits) in [
         (2, 2, 2),

@@ -51,14 +51,14 @@ fn charge(rule: usize, client: u128, cost: u32) -> Charge {
 
 impl Cluster {
     fn new(nodes: usize, limit: u32, round_trip: Duration) -> Self {
-        Self::with(
+        Self::with_config(
             config(nodes, vec![rule("r", limit)], round_trip),
             WaitLimits::CAP,
             1,
         )
     }
 
-    fn with(config: WorldConfig, wait: Duration, seed: u64) -> Self {
+    fn with_config(config: WorldConfig, wait: Duration, seed: u64) -> Self {
         let round_trip = 2 * config.link.delay;
         let mut world = World::new(config, seed);
         world.set_confirmation_patience(wait);
@@ -108,12 +108,12 @@ impl Cluster {
             .sum()
     }
 
-    fn all(&self) -> Vec<usize> {
+    fn all_nodes(&self) -> Vec<usize> {
         self.world.alive()
     }
 
     /// Returns a percentile of all waits, admitted or denied, in round trips.
-    fn wait(&self, percent: usize) -> f64 {
+    fn wait_percentile(&self, percent: usize) -> f64 {
         let WaitReport { waits, in_vain, .. } = self.world.waits();
         let all = WaitReport {
             waits: [&waits[..], in_vain].concat(),
@@ -132,14 +132,14 @@ fn a_burst_admits_exactly_the_limit_within_two_and_a_half_round_trips() {
             let mut cluster = Cluster::new(nodes, limit, round_trip);
             let requests = (3 * limit).max(nodes as u32);
             for (client, within) in [(1, Duration::ZERO), (2, round_trip), (3, 20 * round_trip)] {
-                let admitted = cluster.burst(&cluster.all(), charge(0, client, 1), requests, within);
+                let admitted = cluster.burst(&cluster.all_nodes(), charge(0, client, 1), requests, within);
                 assert_eq!(admitted, u64::from(limit), "{nodes} nodes, within {within:?}");
                 cluster.run(500 * MS);
             }
             assert!(
-                cluster.wait(99) <= 2.5,
+                cluster.wait_percentile(99) <= 2.5,
                 "{nodes} nodes, limit {limit}: {}",
-                cluster.wait(99)
+                cluster.wait_percentile(99)
             );
             assert_eq!(cluster.world.waits().timed_out, 0);
         }
@@ -148,16 +148,16 @@ fn a_burst_admits_exactly_the_limit_within_two_and_a_half_round_trips() {
 
 #[test]
 fn a_burst_on_two_hundred_nodes_admits_exactly_the_limit() {
-    let mut cluster = Cluster::with(
+    let mut cluster = Cluster::with_config(
         config(200, vec![rule("a", 100), rule("b", 1_000)], 2 * MS),
         WaitLimits::CAP,
         1,
     );
     for (rule, limit) in [(0, 100), (1, 1_000)] {
-        let admitted = cluster.burst(&cluster.all(), charge(rule, 1, 1), 3 * limit, MS);
+        let admitted = cluster.burst(&cluster.all_nodes(), charge(rule, 1, 1), 3 * limit, MS);
         assert_eq!(admitted, u64::from(limit));
     }
-    assert!(cluster.wait(99) <= 2.5, "{}", cluster.wait(99));
+    assert!(cluster.wait_percentile(99) <= 2.5, "{}", cluster.wait_percentile(99));
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn a_burst_on_one_node_gets_the_whole_limit() {
     for node in [0, 7] {
         let mut cluster = Cluster::new(10, 1_000, 2 * MS);
         assert_eq!(cluster.burst(&[node], charge(0, 1, 1), 3_000, MS), 1_000);
-        assert!(cluster.wait(100) <= 2.5, "{}", cluster.wait(100));
+        assert!(cluster.wait_percentile(100) <= 2.5, "{}", cluster.wait_percentile(100));
     }
 }
 
@@ -173,11 +173,11 @@ fn a_burst_on_one_node_gets_the_whole_limit() {
 fn expensive_requests_fill_the_limit_and_cheap_ones_get_the_rest() {
     for (limit, cost) in [(100, 50), (100, 30), (1_000, 999), (150, 50)] {
         let mut cluster = Cluster::new(5, limit, 10 * MS);
-        let admitted = cluster.burst(&cluster.all(), charge(0, 1, cost), 5, Duration::ZERO);
+        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, cost), 5, Duration::ZERO);
         assert_eq!(admitted, u64::from(limit / cost));
-        assert!(cluster.wait(100) <= 2.5, "{}", cluster.wait(100));
+        assert!(cluster.wait_percentile(100) <= 2.5, "{}", cluster.wait_percentile(100));
         assert_eq!(
-            cluster.burst(&cluster.all(), charge(0, 1, 1), 50, MS),
+            cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 50, MS),
             u64::from(limit % cost)
         );
     }
@@ -222,7 +222,7 @@ fn requests_that_each_hold_a_lease_that_another_lacks_are_served_in_turn() {
     let rule = Rule::new("r", ["100/hour", "120/day"].map(|limit| limit.parse().unwrap()));
     let mut config = config(5, vec![rule], 20 * MS);
     config.link.jitter = 10 * MS;
-    let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+    let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for client in 1..=300 {
         let nodes: Vec<usize> = (0..8).map(|_| rng.random_range(0..5)).collect();
         assert_eq!(
@@ -241,7 +241,7 @@ fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
     cluster.world.inject(&Fault::Leave { node: 7 });
     cluster.run(5_000 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 1, 1), 7, Duration::ZERO),
+        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 7, Duration::ZERO),
         2
     );
 }
@@ -250,7 +250,7 @@ fn implicit_leases_that_begin_late_do_not_exceed_the_limit() {
 fn nodes_that_learn_of_a_new_node_at_different_times_keep_the_limit() {
     for seed in 0..4 {
         // With one more node, the implicit leases fall to zero.
-        let mut cluster = Cluster::with(config(4, vec![rule("r", 4)], 2 * MS), WaitLimits::CAP, seed);
+        let mut cluster = Cluster::with_config(config(4, vec![rule("r", 4)], 2 * MS), WaitLimits::CAP, seed);
         cluster.world.inject(&Fault::Join);
         cluster.run(2_900 * MS);
         for client in 1..=40 {
@@ -320,9 +320,9 @@ fn the_grants_that_a_lagging_node_has_yet_to_read_go_to_no_other_node() {
 fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
     let mut config = config(5, vec![rule("r", 100)], 2 * MS);
     (config.link.jitter, config.link.duplication) = (30 * MS, 0.5);
-    let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+    let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for client in 1..=100 {
-        let admitted = cluster.burst(&cluster.all(), charge(0, 2 * client, 1), 200, 200 * MS);
+        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 2 * client, 1), 200, 200 * MS);
         assert!(admitted <= 100, "client {client}: {admitted}");
     }
 }
@@ -331,11 +331,11 @@ fn a_grant_that_a_recall_has_overtaken_raises_no_lease() {
 fn a_lowered_limit_revokes_leases() {
     let mut cluster = Cluster::new(8, 1_000, 2 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 1, 1), 480, 1_000 * MS),
+        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 480, 1_000 * MS),
         480
     );
     cluster.run(200 * MS);
-    for node in cluster.all() {
+    for node in cluster.all_nodes() {
         cluster
             .world
             .node(node)
@@ -343,16 +343,16 @@ fn a_lowered_limit_revokes_leases() {
             .set_rules(vec![rule("r", 500)], UnixMillis(0));
     }
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 1, 1), 400, Duration::ZERO),
+        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 400, Duration::ZERO),
         20
     );
 }
 
 #[test]
 fn without_a_wait_each_node_admits_the_hits_that_it_does_not_know_of() {
-    let mut cluster = Cluster::with(config(3, vec![rule("r", 100)], 2 * MS), Duration::ZERO, 1);
+    let mut cluster = Cluster::with_config(config(3, vec![rule("r", 100)], 2 * MS), Duration::ZERO, 1);
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 1, 1), 400, Duration::ZERO),
+        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 400, Duration::ZERO),
         300
     );
 }
@@ -389,7 +389,7 @@ fn a_lone_request_takes_one_round_trip_and_two_datagrams_besides_its_count() {
         costs.sort_unstable();
         // Some coincide with a digest or a probe.
         assert!(costs[nodes / 2] <= 2 + (nodes as u64 - 1), "{costs:?}");
-        assert!(cluster.wait(100) < 1.1, "{}", cluster.wait(100));
+        assert!(cluster.wait_percentile(100) < 1.1, "{}", cluster.wait_percentile(100));
     }
 }
 
@@ -399,7 +399,7 @@ fn a_flood_of_new_clients_shares_datagrams() {
         max_keys: 20_000,
         ..config(10, vec![rule("r", 5)], MS / 2)
     };
-    let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+    let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     let before = cluster.world.datagrams_sent();
     for client in 0..15_000 {
         cluster.send(client % 10, &[charge(0, client as u128, 1)]);
@@ -408,7 +408,7 @@ fn a_flood_of_new_clients_shares_datagrams() {
     cluster.drain();
     // The counts are late, and the limit still holds.
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 14_999, 1), 20, Duration::ZERO),
+        cluster.burst(&cluster.all_nodes(), charge(0, 14_999, 1), 20, Duration::ZERO),
         4
     );
     assert_eq!(cluster.world.oracle.total, 15_004);
@@ -419,16 +419,16 @@ fn a_flood_of_new_clients_shares_datagrams() {
 #[test]
 fn a_flood_of_denied_requests_asks_no_arbiter() {
     let mut cluster = Cluster::new(10, 5, 2 * MS);
-    cluster.burst(&cluster.all(), charge(0, 1, 1), 20, MS);
+    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 20, MS);
     cluster.run(5 * MS);
     let denied = cluster.world.waits().denied;
-    cluster.burst(&cluster.all(), charge(0, 1, 1), 1_000, 1_000 * MS);
+    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 1_000, 1_000 * MS);
     assert_eq!(cluster.world.waits().denied - denied, 1_000);
 }
 
 #[test]
 fn a_request_that_one_rule_denies_spends_nothing_of_another() {
-    let mut cluster = Cluster::with(
+    let mut cluster = Cluster::with_config(
         config(10, vec![rule("client", 5), rule("all", 100)], 2 * MS),
         WaitLimits::CAP,
         1,
@@ -459,13 +459,13 @@ fn a_burst_under_several_windows_admits_the_smallest_limit() {
             .map(|window| window.limit.hits())
             .min()
             .unwrap();
-        let mut cluster = Cluster::with(config(10, vec![rule], 20 * MS), WaitLimits::CAP, 1);
+        let mut cluster = Cluster::with_config(config(10, vec![rule], 20 * MS), WaitLimits::CAP, 1);
         assert_eq!(
-            cluster.burst(&cluster.all(), charge(0, 1, 1), 300, MS),
+            cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 300, MS),
             smallest,
             "{limits:?}"
         );
-        assert!(cluster.wait(99) <= 3.5, "{limits:?}: {}", cluster.wait(99));
+        assert!(cluster.wait_percentile(99) <= 3.5, "{limits:?}: {}", cluster.wait_percentile(99));
     }
 }
 
@@ -475,7 +475,7 @@ fn requests_under_several_windows_are_decided_while_the_table_is_full() {
         "r",
         ["5/minute", "7/hour", "9/day"].map(|limit| limit.parse().unwrap()),
     );
-    let mut cluster = Cluster::with(
+    let mut cluster = Cluster::with_config(
         WorldConfig {
             max_keys: 64,
             ..config(10, vec![rule], 2 * MS)
@@ -495,8 +495,8 @@ fn requests_under_several_windows_are_decided_while_the_table_is_full() {
 fn a_sliding_window_under_overload_admits_its_rate() {
     let mut sliding = Rule::new("r", ["50/1s".parse().unwrap()]);
     sliding.options.algorithm = Algorithm::Sliding;
-    let mut cluster = Cluster::with(config(10, vec![sliding], 80 * MS), WaitLimits::CAP, 1);
-    cluster.burst(&cluster.all(), charge(0, 1, 1), 5_000, 10_000 * MS);
+    let mut cluster = Cluster::with_config(config(10, vec![sliding], 80 * MS), WaitLimits::CAP, 1);
+    cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 5_000, 10_000 * MS);
     assert_eq!(cluster.world.waits().timed_out, 0);
     for (row, _) in cluster.world.oracle.rows() {
         assert!(cluster.world.oracle.admitted(row) <= 50, "{row:?}");
@@ -513,11 +513,11 @@ fn the_lease_of_a_client_that_disconnected_serves_the_next_request() {
     let mut cluster = Cluster::new(10, 1, 20 * MS);
     let request = Request {
         stays: MS,
-        ..Request::of(charge(0, 1, 1), Duration::ZERO)
+        ..Request::single(charge(0, 1, 1), Duration::ZERO)
     };
     cluster.world.arrive(3, request).unwrap();
     cluster.run(400 * MS);
-    assert_eq!(cluster.burst(&cluster.all(), charge(0, 1, 1), 10, MS), 1);
+    assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 10, MS), 1);
 }
 
 #[test]
@@ -531,7 +531,7 @@ fn the_limit_holds_while_a_crashed_node_still_counts_as_alive() {
         );
         cluster.run(200 * MS);
         cluster.world.inject(&Fault::Crash { node });
-        let admitted = cluster.burst(&cluster.all(), charge(0, 1, 1), 300, MS);
+        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 300, MS);
         assert_eq!(admitted, u64::from(limit - limit / 2), "node {node}");
         assert_eq!(cluster.world.waits().timed_out, 0);
     }
@@ -544,16 +544,16 @@ fn both_sides_of_a_partition_serve_and_the_limit_is_exact_soon_after() {
             detection: (1_000 * MS, 1_800 * MS),
             ..config(6, vec![rule("r", 100)], 20 * MS)
         };
-        let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+        let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
         let healed_at = cluster.world.now() + outage;
         cluster.world.inject(&Fault::Partition {
             side: vec![0, 1, 2],
             one_way: false,
             lasts: outage,
         });
-        assert_eq!(cluster.burst(&cluster.all(), charge(0, 1, 1), 600, MS), 200);
+        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 600, MS), 200);
         cluster.world.run_until(healed_at + 2_000 * MS).unwrap();
-        assert_eq!(cluster.burst(&cluster.all(), charge(0, 2, 1), 600, MS), 100);
+        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 2, 1), 600, MS), 100);
     }
 }
 
@@ -566,7 +566,7 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
             detection: (1_000 * MS, 1_800 * MS),
             ..config(6, rules, 4 * MS)
         };
-        let mut cluster = Cluster::with(config, WaitLimits::CAP, seed);
+        let mut cluster = Cluster::with_config(config, WaitLimits::CAP, seed);
         // Each side declares the other dead, so its nodes return as members.
         cluster.world.inject(&Fault::Partition {
             side: Vec::from_iter((0..6).filter(|node| (seed / 2 + 1) >> node & 1 == 1)),
@@ -578,7 +578,7 @@ fn a_new_client_gets_the_limit_of_one_or_both_sides_while_a_partition_heals() {
         let exact_from = cluster.world.now() + (100 + 1_800 + 300) * MS;
         for client in 1..=220 {
             let most = if cluster.world.now() < exact_from { 120 } else { 60 };
-            let admitted = cluster.burst(&cluster.all(), charge(0, 2 * client, 1), 180, 10 * MS);
+            let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 2 * client, 1), 180, 10 * MS);
             assert!(
                 (60..=most).contains(&admitted),
                 "seed {seed}, {limit}: {admitted} at {:?}",
@@ -594,18 +594,18 @@ fn the_limit_holds_through_a_rolling_restart() {
         detection: (100 * MS, 300 * MS),
         ..config(5, vec![rule("r", 1_000)], 2 * MS)
     };
-    let mut cluster = Cluster::with(config, WaitLimits::CAP, 1);
+    let mut cluster = Cluster::with_config(config, WaitLimits::CAP, 1);
     for node in 0..5 {
         cluster.world.inject(&Fault::Leave { node });
         cluster.run(1_000 * MS);
         cluster.world.inject(&Fault::Restart { node });
         cluster.run(1_000 * MS);
-        assert_eq!(cluster.burst(&cluster.all(), charge(0, 1, 1), 190, MS), 190);
+        assert_eq!(cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 190, MS), 190);
     }
     cluster.world.inject(&Fault::Join);
     cluster.run(1_000 * MS);
     assert_eq!(
-        cluster.burst(&cluster.all(), charge(0, 1, 1), 600, Duration::ZERO),
+        cluster.burst(&cluster.all_nodes(), charge(0, 1, 1), 600, Duration::ZERO),
         50
     );
 }
@@ -626,7 +626,7 @@ fn a_blocked_link_and_dropped_large_datagrams_are_reported() {
     cluster.run(500 * MS);
     assert_eq!(states(&cluster, 1), [LinkState::Healthy; 2]);
 
-    let mut cluster = Cluster::with(
+    let mut cluster = Cluster::with_config(
         WorldConfig {
             mtu: 1_000,
             ..config(3, vec![rule("r", 5)], 2 * MS)
@@ -654,8 +654,8 @@ proptest! {
             loss: f64::from(loss) / 100.0,
             duplication: 0.05,
         };
-        let mut cluster = Cluster::with(WorldConfig { link, ..config(nodes, vec![rule("r", limit)], MS) }, WaitLimits::CAP, seed);
-        let admitted = cluster.burst(&cluster.all(), charge(0, 1, cost), 4 * limit, Duration::from_micros(micros));
+        let mut cluster = Cluster::with_config(WorldConfig { link, ..config(nodes, vec![rule("r", limit)], MS) }, WaitLimits::CAP, seed);
+        let admitted = cluster.burst(&cluster.all_nodes(), charge(0, 1, cost), 4 * limit, Duration::from_micros(micros));
         prop_assert_eq!(admitted, u64::from(limit / cost), "{:?}", cluster.world.waits());
     }
 }

@@ -59,12 +59,12 @@ impl Cluster {
             hits: Hits::ONE,
         };
         self.world
-            .arrive(node, Request::of(charge, Duration::ZERO))
+            .arrive(node, Request::single(charge, Duration::ZERO))
             .unwrap();
     }
 
     /// Sends one request for each of `clients`, `pause` apart. Returns how many were admitted.
-    fn visit(
+    fn send_each(
         &mut self,
         node: Option<usize>,
         rule: usize,
@@ -146,7 +146,7 @@ impl Cluster {
     }
 
     /// Returns the datagrams that all nodes send during `act`.
-    fn datagrams(&mut self, act: impl FnOnce(&mut Self)) -> u64 {
+    fn count_datagrams(&mut self, act: impl FnOnce(&mut Self)) -> u64 {
         let before = self.world.datagrams_sent();
         act(self);
         self.world.datagrams_sent() - before
@@ -176,7 +176,7 @@ fn a_table_three_times_over_admits_new_clients_and_limits_heavy_ones() {
         );
         for heavy in HEAVY {
             let pause = if heavy % 2 == 0 { MS } else { Duration::ZERO };
-            cluster.visit(None, 0, std::iter::repeat_n(heavy, 300), pause);
+            cluster.send_each(None, 0, std::iter::repeat_n(heavy, 300), pause);
             let admitted = cluster.admitted(0, heavy);
             assert!(
                 (95..=105).contains(&admitted),
@@ -190,12 +190,12 @@ fn a_table_three_times_over_admits_new_clients_and_limits_heavy_ones() {
 fn new_clients_get_a_small_limit_in_full_from_a_full_table() {
     for nodes in [1, 5, 10] {
         let mut cluster = Cluster::new(nodes, 1_024, &["5/hour"]);
-        assert_eq!(cluster.visit(None, 0, 0..3_072, MS), 3_072, "{nodes} nodes");
+        assert_eq!(cluster.send_each(None, 0, 0..3_072, MS), 3_072, "{nodes} nodes");
         let newcomers = (5_000..5_020).flat_map(|number| [number; 8]);
-        assert_eq!(cluster.visit(None, 0, newcomers, 5 * MS), 100, "{nodes} nodes");
+        assert_eq!(cluster.send_each(None, 0, newcomers, 5 * MS), 100, "{nodes} nodes");
         // The first visitors have been evicted, and still have four requests left.
         let returning = (0..20).flat_map(|number| [number; 8]);
-        assert_eq!(cluster.visit(None, 0, returning, 5 * MS), 80, "{nodes} nodes");
+        assert_eq!(cluster.send_each(None, 0, returning, 5 * MS), 80, "{nodes} nodes");
     }
 }
 
@@ -203,17 +203,17 @@ fn new_clients_get_a_small_limit_in_full_from_a_full_table() {
 fn a_crowd_under_one_rule_changes_nothing_under_another() {
     let mut cluster = Cluster::new(3, 1_024, &["5/day", "1000/hour"]);
     let twice = |clients: std::ops::Range<u64>| clients.flat_map(|number| [number; 2]);
-    assert_eq!(cluster.visit(None, 0, twice(0..100), MS), 200);
-    cluster.visit(None, 1, twice(0..20_000), MS / 10);
+    assert_eq!(cluster.send_each(None, 0, twice(0..100), MS), 200);
+    cluster.send_each(None, 1, twice(0..20_000), MS / 10);
     assert!(cluster.losses(0, CapacityLoss::CountMerged) > 0);
     let users = (0..200).flat_map(|number| [number; 6]);
-    assert_eq!(cluster.visit(None, 0, users, MS), 100 * 3 + 100 * 5);
+    assert_eq!(cluster.send_each(None, 0, users, MS), 100 * 3 + 100 * 5);
 }
 
 #[test]
 fn the_whole_table_serves_the_clients_of_one_node_and_of_its_successors() {
     let mut cluster = Cluster::new(2, 1_024, &["1/hour"]);
-    assert_eq!(cluster.visit(Some(0), 0, 0..1_024, MS), 1_024);
+    assert_eq!(cluster.send_each(Some(0), 0, 0..1_024, MS), 1_024);
     cluster.world.inject(&Fault::Crash { node: 0 });
     cluster.run(3 * SECOND);
     let joined = cluster.join(|cluster, _| cluster.run(20 * MS));
@@ -230,15 +230,15 @@ fn the_whole_table_serves_the_clients_of_one_node_and_of_its_successors() {
 #[test]
 fn a_full_table_keeps_its_heavy_clients_through_a_rolling_restart() {
     let mut cluster = Cluster::new(3, 1_024, &["100/hour"]);
-    cluster.visit(None, 0, 1..1_500, MS);
-    assert_eq!(cluster.visit(None, 0, std::iter::repeat_n(0, 60), MS), 60);
-    cluster.visit(None, 0, 1_500..3_072, MS);
+    cluster.send_each(None, 0, 1..1_500, MS);
+    assert_eq!(cluster.send_each(None, 0, std::iter::repeat_n(0, 60), MS), 60);
+    cluster.send_each(None, 0, 1_500..3_072, MS);
     for node in 0..3 {
         cluster.join(|cluster, _| cluster.run(20 * MS));
         cluster.world.inject(&Fault::Leave { node });
         cluster.run(3 * SECOND);
     }
-    assert_eq!(cluster.visit(None, 0, std::iter::repeat_n(0, 100), MS), 40);
+    assert_eq!(cluster.send_each(None, 0, std::iter::repeat_n(0, 100), MS), 40);
 }
 
 #[test]
@@ -246,18 +246,18 @@ fn a_join_costs_in_proportion_to_the_history_and_an_idle_node_does_not() {
     let [(short, short_idle), (long, long_idle)] = [1_250, 5_000].map(|pods| {
         let mut cluster = Cluster::new(3, 1_024, &["6000/month"]);
         cluster.add_history(pods, 20);
-        let join = cluster.datagrams(|cluster| _ = cluster.join(|cluster, _| cluster.run(20 * MS)));
+        let join = cluster.count_datagrams(|cluster| _ = cluster.join(|cluster, _| cluster.run(20 * MS)));
         assert!((0..20).all(|number| cluster.world.known(3, &cluster.row(0, number)) == pods));
         cluster.run(3 * SECOND);
-        let idle = cluster.datagrams(|cluster| cluster.run(10 * SECOND));
-        let leave = cluster.datagrams(|cluster| {
+        let idle = cluster.count_datagrams(|cluster| cluster.run(10 * SECOND));
+        let leave = cluster.count_datagrams(|cluster| {
             cluster.world.inject(&Fault::Leave { node: 0 });
             cluster.run(2 * SECOND);
         });
         println!("{pods} former pods: {join} datagrams for a join, {leave} for a departure, {idle} in 10 idle seconds");
         assert!(leave < 1_000);
         let requests = std::iter::repeat_n(0, 5_000);
-        assert_eq!(cluster.visit(Some(3), 0, requests, MS / 10), 6_000 - pods);
+        assert_eq!(cluster.send_each(Some(3), 0, requests, MS / 10), 6_000 - pods);
         (join, idle)
     });
     assert!(long < 5 * short && long_idle < short_idle * 3 / 2 && long_idle < 600);
@@ -280,7 +280,7 @@ fn a_join_after_a_long_history_completes_on_a_lossy_network() {
 fn a_throttled_node_receives_no_more_frames_for_a_join_than_a_fast_one() {
     let [fast, throttled] = [Duration::ZERO, 95 * MS].map(|lasts| {
         let mut cluster = Cluster::new(3, 65_536, &["10/hour"]);
-        cluster.visit(None, 0, 0..60_000, MS / 100);
+        cluster.send_each(None, 0, 0..60_000, MS / 100);
         let repairs = |cluster: &Cluster| {
             (0..3)
                 .map(|node| cluster.world.replication(node).stats().repairs)
@@ -302,12 +302,12 @@ fn a_throttled_node_receives_no_more_frames_for_a_join_than_a_fast_one() {
 fn small_clients_share_datagrams_and_a_heavy_one_still_gets_its_limit() {
     let mut cluster = Cluster::new(10, 16_384, &["100/hour"]);
     let small = (0..12_000).map(|request| request % 4_000);
-    let sent = cluster.datagrams(|cluster| assert_eq!(cluster.visit(None, 0, small, MS / 2), 12_000));
+    let sent = cluster.count_datagrams(|cluster| assert_eq!(cluster.send_each(None, 0, small, MS / 2), 12_000));
     println!("{sent} datagrams for 12,000 requests");
     assert!(sent < 12_000 * 8 / 10);
     for (heavy, pause) in [(10_000, Duration::ZERO), (10_001, MS / 10), (10_002, 5 * MS)] {
         let mixed = (0..600).map(|request| if request % 2 == 0 { heavy } else { request });
-        cluster.visit(None, 0, mixed, pause);
+        cluster.send_each(None, 0, mixed, pause);
         assert_eq!(cluster.admitted(0, heavy), 100);
     }
 }
@@ -330,12 +330,12 @@ fn a_small_cluster_and_a_single_client_keep_an_exact_countdown() {
 }
 
 /// The bound on the ledgers that an arbiter keeps while they are idle, and on the requests that wait for leases.
-const LEASE_BOUND: u64 = 1 << 16;
+const LEASE_STATE_MAX: u64 = 1 << 16;
 
 #[test]
 fn limits_stay_exact_with_more_ledgers_than_an_arbiter_keeps() {
     // With a limit below the number of nodes, every client needs a ledger.
-    let (mut cluster, clients) = (Cluster::new(2, 1 << 17, &["1/year"]), LEASE_BOUND + 2_000);
+    let (mut cluster, clients) = (Cluster::new(2, 1 << 17, &["1/year"]), LEASE_STATE_MAX + 2_000);
     for number in 0..clients {
         cluster.send(Some(0), 0, number);
         if number % 64 == 0 {
@@ -354,10 +354,10 @@ fn requests_beyond_the_bound_of_waiting_ones_are_decided_by_the_counts_and_repor
         let counters = cluster.world.node(1).limiter.counters();
         counters.last_lease_timeout().is_some()
     };
-    (0..LEASE_BOUND).for_each(|number| cluster.send(Some(1), 0, number));
+    (0..LEASE_STATE_MAX).for_each(|number| cluster.send(Some(1), 0, number));
     assert_eq!((cluster.world.oracle.total, is_reported(&cluster)), (0, false));
-    cluster.send(Some(1), 0, LEASE_BOUND);
+    cluster.send(Some(1), 0, LEASE_STATE_MAX);
     assert_eq!((cluster.world.oracle.total, is_reported(&cluster)), (1, true));
     cluster.run(SECOND);
-    assert_eq!(cluster.world.oracle.total, LEASE_BOUND + 1);
+    assert_eq!(cluster.world.oracle.total, LEASE_STATE_MAX + 1);
 }

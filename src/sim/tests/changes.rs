@@ -42,7 +42,7 @@ fn send(cluster: &mut Cluster, rng: &mut SmallRng, client: usize, requests: u64)
             key: key(client),
             hits: Hits::ONE,
         };
-        let (node, request) = (*nodes.choose(rng).unwrap(), Request::of(charge, Duration::ZERO));
+        let (node, request) = (*nodes.choose(rng).unwrap(), Request::single(charge, Duration::ZERO));
         cluster.world.arrive_for(node, request, Duration::ZERO).unwrap();
     }
     cluster.drain();
@@ -80,7 +80,7 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
         }
         if seed % 4 == 0 && size.0 > 1 {
             // The nodes that wrote the registers are gone.
-            cluster.roll();
+            cluster.replace_nodes();
         }
         for _ in 0..4 {
             // The arbiter may or may not still have a ledger.
@@ -107,7 +107,7 @@ fn no_sequence_of_changes_adds_or_removes_tokens() {
                         limiter.set_rules(vec![rule(&[&next])], cluster.wall());
                     }
                 }
-                cluster.world.announce(node, &[]).unwrap();
+                cluster.world.wake_gossip(node, &[]).unwrap();
                 cluster.run(rng.random_range(0..150) * MS);
                 let client = rng.random_range(0..CLIENTS);
                 // Nodes with different units have separate buckets.
@@ -225,7 +225,7 @@ fn a_changed_bucket_keeps_its_level_and_its_queue() {
 fn nodes_that_change_the_units_at_different_times_each_keep_the_spent_tokens() {
     for seed in 0..seed_count(120) {
         let size = [(2, 1), (3, 1), (3, 40), (5, 4), (20, 1)][seed as usize % 5];
-        let mut cluster = Cluster::with(size, rule(&["6/hour burst 60"]), 0.0, seed);
+        let mut cluster = Cluster::with_rule(size, rule(&["6/hour burst 60"]), 0.0, seed);
         assert_eq!(cluster.burst(25, 1, Duration::ZERO), 25);
         cluster.run(SECOND);
         let mut nodes = cluster.world.alive();

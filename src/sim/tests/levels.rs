@@ -60,26 +60,26 @@ fn a_debt_of_many_bursts_outlives_all_nodes_until_it_is_repaid_or_reset() {
     for is_reset in [false, true] {
         let mut costly = rule(&["10/second burst 10"]);
         costly.options.hits.response_header = Some("x-cost".parse().unwrap());
-        let mut cluster = Cluster::with((3, 1), costly, 0.0, 1);
+        let mut cluster = Cluster::with_rule((3, 1), costly, 0.0, 1);
         let (limiter, started) = (&cluster.world.nodes[2].limiter, cluster.world.now());
         let (_, reservation) = limiter.hold(&[charge(1)], cluster.wall());
         let _ = limiter.settle(reservation, &mut [], |_, _| 2_010);
-        cluster.roll();
+        cluster.replace_nodes();
         cluster.run(started + 150 * SECOND - cluster.world.now());
         let node = cluster.world.alive()[1];
-        let wait = cluster.ask(node).denier().unwrap().reset_seconds;
+        let wait = cluster.decide(node).denier().unwrap().reset_seconds;
         assert!((50..=51).contains(&wait), "{wait}");
         if is_reset {
             cluster.world.nodes[node]
                 .limiter
                 .reset(0, KEY, cluster.wall())
                 .unwrap();
-            cluster.roll();
+            cluster.replace_nodes();
         } else {
             cluster.run(Duration::from_secs(wait));
         }
         let node = cluster.world.alive()[0];
-        assert_eq!(cluster.ask(node).outcome, Outcome::Admitted);
+        assert_eq!(cluster.decide(node).outcome, Outcome::Admitted);
     }
 }
 

@@ -17,20 +17,20 @@ fn login(limit: &str) -> Rule {
 
 impl Cluster {
     fn log_in(&mut self, node: usize, lasts: Duration, fails: bool) {
-        let request = Request::of(charge(1), Duration::ZERO);
+        let request = Request::single(charge(1), Duration::ZERO);
         let exchange = Exchange {
             id: Some(0),
-            lasts,
+            duration: lasts,
             cost: fails.into(),
         };
-        self.world.begin(node, request, exchange).unwrap();
+        self.world.start_request(node, request, exchange).unwrap();
     }
 }
 
 #[test]
 fn queued_failed_logins_wait_for_refunds_together() {
     for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
-        let mut cluster = Cluster::with(size, login("6/hour burst 30"), 0.0, 1);
+        let mut cluster = Cluster::with_rule(size, login("6/hour burst 30"), 0.0, 1);
         let started = cluster.world.now();
         for node in (0..size.0).cycle().take(120) {
             cluster.log_in(node, 50 * MS, true);
@@ -46,7 +46,7 @@ fn queued_failed_logins_wait_for_refunds_together() {
 #[test]
 fn valid_logins_wait_for_the_holds_of_other_nodes() {
     for size in [(1, 0), (3, 1), (3, 40), (10, 4)] {
-        let mut cluster = Cluster::with(size, login("6/hour burst 5"), 0.0, 1);
+        let mut cluster = Cluster::with_rule(size, login("6/hour burst 5"), 0.0, 1);
         for (requests, fails) in [(4, true), (20, false), (9, true)] {
             (0..requests).for_each(|request| cluster.log_in(request % size.0, 200 * MS, fails));
             cluster.drain();
@@ -59,7 +59,7 @@ fn valid_logins_wait_for_the_holds_of_other_nodes() {
 #[test]
 fn valid_logins_on_one_side_of_a_partition_return_no_failures_of_the_other() {
     for (isolated, other) in [(0, 1), (2, 0), (2, 1)] {
-        let mut cluster = Cluster::with((3, 1), login("6/hour burst 5"), 0.0, 1);
+        let mut cluster = Cluster::with_rule((3, 1), login("6/hour burst 5"), 0.0, 1);
         cluster.world.inject(&Fault::Partition {
             side: vec![isolated],
             one_way: false,
@@ -81,7 +81,7 @@ fn valid_logins_on_one_side_of_a_partition_return_no_failures_of_the_other() {
 
 #[test]
 fn the_holds_of_a_stalled_arbiter_stay_taken() {
-    let mut cluster = Cluster::with((3, 1), login("6/hour burst 20"), 0.0, 1);
+    let mut cluster = Cluster::with_rule((3, 1), login("6/hour burst 20"), 0.0, 1);
     (0..20).for_each(|_| cluster.log_in(0, 2 * SECOND, true));
     cluster.run(SECOND);
     let (node, lasts) = (0, 2 * SECOND);
@@ -96,7 +96,7 @@ fn the_holds_of_a_stalled_arbiter_stay_taken() {
 fn only_the_holds_of_a_crashed_node_are_refunded() {
     for limit in ["10/year", "1/day burst 10"] {
         for (crashed, restores) in [(0, false), (2, false), (2, true)] {
-            let mut cluster = Cluster::with((3, 1), login(limit), 0.0, 1);
+            let mut cluster = Cluster::with_rule((3, 1), login(limit), 0.0, 1);
             cluster.log_in(crashed, MS, true);
             (0..3).for_each(|_| cluster.log_in(1, 600 * SECOND, true));
             (0..4).for_each(|_| cluster.log_in(crashed, 600 * SECOND, true));
@@ -119,7 +119,7 @@ fn only_the_holds_of_a_crashed_node_are_refunded() {
 
 #[test]
 fn a_valid_login_waits_for_a_hold_that_another_thread_has_yet_to_count() {
-    let mut cluster = Cluster::with((1, 0), login("6/hour burst 1"), 0.0, 1);
+    let mut cluster = Cluster::with_rule((1, 0), login("6/hour burst 1"), 0.0, 1);
     let (charges, taken_at) = ([charge(1)], cluster.wall());
     let decision = cluster.world.nodes[0].limiter.check(&charges, taken_at);
     cluster.log_in(0, MS, false);

@@ -39,10 +39,10 @@ pub(super) fn charge(cost: u32) -> Charge {
 
 impl Cluster {
     pub(super) fn new(size: (usize, u32), limits: &[&str]) -> Self {
-        Self::with(size, rule(limits), 0.0, 1)
+        Self::with_rule(size, rule(limits), 0.0, 1)
     }
 
-    pub(super) fn with((nodes, round_trip): (usize, u32), rule: Rule, loss: f64, seed: u64) -> Self {
+    pub(super) fn with_rule((nodes, round_trip): (usize, u32), rule: Rule, loss: f64, seed: u64) -> Self {
         let config = WorldConfig {
             link: Link {
                 delay: round_trip * MS / 2,
@@ -68,7 +68,7 @@ impl Cluster {
     }
 
     pub(super) fn send(&mut self, node: usize, cost: u32, lasts: Duration) {
-        let request = Request::of(charge(cost), Duration::ZERO);
+        let request = Request::single(charge(cost), Duration::ZERO);
         self.world.arrive_for(node, request, lasts).unwrap();
     }
 
@@ -91,7 +91,7 @@ impl Cluster {
     }
 
     /// Sends Poisson traffic, `skew` of it to the last node. Returns the arrival times.
-    pub(super) fn load(
+    pub(super) fn send_traffic(
         &mut self,
         per_second: f64,
         time: Duration,
@@ -116,7 +116,7 @@ impl Cluster {
         arrivals
     }
 
-    pub(super) fn ask(&mut self, node: usize) -> Decision {
+    pub(super) fn decide(&mut self, node: usize) -> Decision {
         self.send(node, 1, Duration::ZERO);
         self.drain();
         self.log().last().unwrap().2.clone()
@@ -158,7 +158,7 @@ impl Cluster {
     }
 
     /// Replaces every node, the oldest first.
-    pub(super) fn roll(&mut self) {
+    pub(super) fn replace_nodes(&mut self) {
         for node in self.world.alive() {
             self.inject(&Fault::Join);
             self.run(4 * SECOND);
@@ -169,11 +169,11 @@ impl Cluster {
 }
 
 /// Returns the requests that one central bucket admits, if each may wait for `patience`.
-fn exact_bucket(arrivals: &[Duration], rate: f64, burst: f64, patience: Duration) -> f64 {
+fn exact_bucket(arrivals: &[Duration], rate: f64, burst: f64, wait: Duration) -> f64 {
     let mut full_at = 0.0_f64;
     let admits = |at: &&Duration| {
         let next = full_at.max(at.as_secs_f64()) + 1.0 / rate;
-        let fits = next - (**at + patience).as_secs_f64() <= burst / rate + 1e-9;
+        let fits = next - (**at + wait).as_secs_f64() <= burst / rate + 1e-9;
         full_at = if fits { next } else { full_at };
         fits
     };
@@ -212,8 +212,8 @@ fn a_bucket_admits_what_a_central_one_does() {
             (500, 100, 1.5, 0.0, 0.0),
         ] {
             let limit = format!("{rate}/second burst {burst}");
-            let mut cluster = Cluster::with(size, rule(&[&limit]), loss, 2);
-            let arrivals = cluster.load(load * f64::from(rate), 8 * SECOND, skew, Duration::ZERO);
+            let mut cluster = Cluster::with_rule(size, rule(&[&limit]), loss, 2);
+            let arrivals = cluster.send_traffic(load * f64::from(rate), 8 * SECOND, skew, Duration::ZERO);
             let exact = exact_bucket(&arrivals, rate.into(), burst.into(), Duration::ZERO);
             let ratio = cluster.admitted() as f64 / exact;
             assert!(
@@ -228,7 +228,7 @@ fn a_bucket_admits_what_a_central_one_does() {
 fn traffic_far_below_a_limit_does_not_wait() {
     for limit in ["1000/second burst 1000", "200 concurrent"] {
         let mut cluster = Cluster::new((10, 40), &[limit]);
-        let arrivals = cluster.load(100.0, 5 * SECOND, 0.5, 20 * MS);
+        let arrivals = cluster.send_traffic(100.0, 5 * SECOND, 0.5, 20 * MS);
         assert_eq!(cluster.admitted(), arrivals.len() as u64);
         assert_eq!(cluster.world.waits().waits.len(), 0, "{limit}");
     }
@@ -241,10 +241,10 @@ fn retry_after_names_the_second_in_which_the_next_token_is_there() {
         assert_eq!(cluster.burst(9, 1, Duration::ZERO), 3);
         // Long enough for the arbiter to forget the key.
         cluster.run(3_500 * MS);
-        let denial = cluster.ask(size.0 - 1);
+        let denial = cluster.decide(size.0 - 1);
         assert_eq!(denial.denier().unwrap().reset_seconds, 7, "{size:?}");
         cluster.run(6 * SECOND);
-        assert_ne!(cluster.ask(0).outcome, Outcome::Admitted);
+        assert_ne!(cluster.decide(0).outcome, Outcome::Admitted);
         cluster.run(SECOND);
         assert_eq!(cluster.burst(9, 1, Duration::ZERO), 1);
     }
@@ -254,7 +254,7 @@ fn retry_after_names_the_second_in_which_the_next_token_is_there() {
 fn a_flood_of_denied_requests_sends_few_datagrams() {
     let mut cluster = Cluster::new((3, 1), &["1/minute burst 5"]);
     let before = cluster.world.datagrams_sent();
-    let requests = cluster.load(5_000.0, 2 * SECOND, 0.0, Duration::ZERO).len() as u64;
+    let requests = cluster.send_traffic(5_000.0, 2 * SECOND, 0.0, Duration::ZERO).len() as u64;
     assert_eq!(cluster.admitted(), 5);
     let datagrams = cluster.world.datagrams_sent() - before;
     assert!(datagrams < requests / 20, "{datagrams} for {requests}");
@@ -268,7 +268,7 @@ fn an_empty_bucket_stays_empty_when_all_nodes_are_replaced_or_the_arbiter_crashe
     cluster.inject(&Fault::Crash { node: 0 });
     cluster.run(5 * SECOND);
     assert_eq!(cluster.burst(4, 1, Duration::ZERO), 4);
-    cluster.roll();
+    cluster.replace_nodes();
     assert_eq!(cluster.burst(30, 1, Duration::ZERO), 6);
 }
 
@@ -276,10 +276,10 @@ fn an_empty_bucket_stays_empty_when_all_nodes_are_replaced_or_the_arbiter_crashe
 fn concurrency_never_exceeds_the_limit_and_no_node_starves() {
     for size in CLUSTERS {
         for (limit, skew, loss) in [(2, 0.0, 0.0), (20, 0.0, 0.0), (20, 0.9, 0.0), (100, 0.0, 0.05)] {
-            let mut cluster = Cluster::with(size, rule(&[&format!("{limit} concurrent")]), loss, 3);
-            cluster.load(6.0 * limit as f64, 6 * SECOND, skew, 500 * MS);
+            let mut cluster = Cluster::with_rule(size, rule(&[&format!("{limit} concurrent")]), loss, 3);
+            cluster.send_traffic(6.0 * limit as f64, 6 * SECOND, skew, 500 * MS);
             let case = format!("{limit} at {skew} on {size:?}");
-            assert_eq!(cluster.world.waits.slots.peak, limit, "{case}");
+            assert_eq!(cluster.world.waits.exchanges.in_flight_peak, limit, "{case}");
             // A central limiter admits 1.9 requests per slot and second at this load, and 1.6 with two slots.
             let per_slot = cluster.admitted() as f64 / limit as f64 / 6.0;
             assert!(
@@ -346,7 +346,7 @@ fn a_worker_that_moves_to_another_node_during_a_recall_counts_once() {
 fn a_node_that_leaves_gives_the_others_no_slots_that_are_in_use() {
     // With one node fewer, the limit reaches the node count. The nodes learn that at different times.
     for seed in 0..8 {
-        let mut cluster = Cluster::with((6, 1), rule(&["5 concurrent"]), 0.0, seed);
+        let mut cluster = Cluster::with_rule((6, 1), rule(&["5 concurrent"]), 0.0, seed);
         (0..5).for_each(|_| cluster.send(0, 1, 600 * SECOND));
         cluster.inject(&Fault::Leave { node: 5 });
         cluster.run(3_750 * MS);
@@ -382,7 +382,7 @@ fn the_slots_of_a_crashed_node_return_within_five_seconds_and_the_others_stay_ta
             4,
             "after the crash of {crashed}"
         );
-        assert_eq!(cluster.world.waits.slots.peak, 12);
+        assert_eq!(cluster.world.waits.exchanges.in_flight_peak, 12);
     }
 }
 
@@ -393,7 +393,7 @@ fn a_node_that_joins_gets_no_slots_that_are_in_use() {
         assert_eq!(cluster.burst(60, 1, 600 * SECOND), 30);
         cluster.inject(&Fault::Join);
         cluster.run(3_600 * MS);
-        cluster.load(50.0, 8 * SECOND, 0.9, SECOND);
+        cluster.send_traffic(50.0, 8 * SECOND, 0.9, SECOND);
         assert_eq!(cluster.admitted(), 30, "{nodes} nodes");
     }
 }
@@ -401,7 +401,7 @@ fn a_node_that_joins_gets_no_slots_that_are_in_use() {
 #[test]
 fn a_node_that_returns_to_its_implicit_lease_during_a_partition_gets_no_extra_slot() {
     for seed in 0..seed_count(40) {
-        let mut cluster = Cluster::with((5, 1), rule(&["6 concurrent"]), 0.0, seed);
+        let mut cluster = Cluster::with_rule((5, 1), rule(&["6 concurrent"]), 0.0, seed);
         (0..2).for_each(|_| cluster.send(0, 1, 600 * SECOND));
         // All nodes open an account, and return their leases.
         assert_eq!(cluster.burst(10, 1, 500 * MS), 4);
@@ -429,14 +429,14 @@ fn a_node_that_returns_to_its_implicit_lease_during_a_partition_gets_no_extra_sl
 fn no_slot_leaks_under_random_disconnects_crashes_and_partitions() {
     for seed in 0..6 {
         let limits = ["15 concurrent", "queue 20 for 300ms"];
-        let mut cluster = Cluster::with((5, 4), rule(&limits[..1 + seed as usize % 2]), 0.05, seed);
+        let mut cluster = Cluster::with_rule((5, 4), rule(&limits[..1 + seed as usize % 2]), 0.05, seed);
         let mut crashed = None;
         for step in 0..8_000 {
             let alive = cluster.world.alive();
             let node = alive[cluster.rng.random_range(0..alive.len())];
             let request = Request {
                 stays: cluster.rng.random_range(0..100) * MS,
-                ..Request::of(charge(1), Duration::ZERO)
+                ..Request::single(charge(1), Duration::ZERO)
             };
             let lasts = cluster.rng.random_range(0..200) * MS;
             cluster.world.arrive_for(node, request, lasts).unwrap();
@@ -465,7 +465,7 @@ fn a_queue_paces_a_bucket_and_serves_every_node() {
     for size in CLUSTERS {
         for skew in [0.0, 0.9] {
             let mut cluster = Cluster::new(size, &["50/second burst 10", "queue 200 for 1s"]);
-            let arrivals = cluster.load(150.0, 10 * SECOND, skew, Duration::ZERO);
+            let arrivals = cluster.send_traffic(150.0, 10 * SECOND, skew, Duration::ZERO);
             let ratio = cluster.admitted() as f64 / exact_bucket(&arrivals, 50.0, 10.0, SECOND);
             assert!((0.98..=1.02).contains(&ratio), "{skew} on {size:?}: {ratio}");
             let times: Vec<_> = cluster.admissions().map(|(at, _)| at).collect();
@@ -511,13 +511,13 @@ fn retry_after_covers_all_limits_of_a_request() {
     ] {
         for size in [(1, 0), (3, 1)] {
             let mut cluster = Cluster::new(size, limits);
-            assert_eq!(cluster.ask(0).outcome, Outcome::Admitted);
+            assert_eq!(cluster.decide(0).outcome, Outcome::Admitted);
             cluster.run(200 * MS);
             // The second denial is by the ban.
-            let denials = [(); 2].map(|()| cluster.ask(size.0 - 1));
+            let denials = [(); 2].map(|()| cluster.decide(size.0 - 1));
             cluster.run(Duration::from_secs(denials[1].denier().unwrap().reset_seconds));
             assert_eq!(
-                cluster.ask(0).outcome,
+                cluster.decide(0).outcome,
                 Outcome::Admitted,
                 "{limits:?} on {size:?}"
             );
@@ -536,7 +536,7 @@ fn a_queue_is_bounded_and_charges_nothing_to_clients_that_disconnect() {
             for _ in 0..5 {
                 let request = Request {
                     stays: 500 * MS,
-                    ..Request::of(charge(1), Duration::ZERO)
+                    ..Request::single(charge(1), Duration::ZERO)
                 };
                 cluster.world.arrive(node, request).unwrap();
             }
@@ -563,8 +563,8 @@ fn a_queue_for_a_window_uses_every_window_and_serves_every_node() {
     ] {
         let mut queued = rule(&["5/second", "queue 50 for 3s"]);
         queued.options.algorithm = algorithm;
-        let mut cluster = Cluster::with(size, queued, 0.0, 4);
-        cluster.load(30.0, 30 * SECOND, 0.0, Duration::ZERO);
+        let mut cluster = Cluster::with_rule(size, queued, 0.0, 4);
+        cluster.send_traffic(30.0, 30 * SECOND, 0.0, Duration::ZERO);
         let admitted = cluster.admitted();
         assert!(
             (150..=170).contains(&admitted),
@@ -586,7 +586,7 @@ fn a_request_that_one_limit_denies_costs_nothing_under_the_others() {
             cluster.run(3 * SECOND);
         }
         assert_eq!(admitted, [5, 5, 2, 0], "{size:?}");
-        assert_eq!(cluster.ask(0).windows[0].remaining, 8);
+        assert_eq!(cluster.decide(0).windows[0].remaining, 8);
     }
 }
 
@@ -596,14 +596,14 @@ fn a_ban_reaches_all_nodes_outlives_them_and_can_be_lifted() {
         let mut cluster = Cluster::new(size, &["1/second burst 1", "ban 10m after 5/hour"]);
         for node in (0..size.0).cycle().take(6) {
             assert!(cluster.world.nodes[node].limiter.bans(cluster.wall()).is_empty());
-            cluster.ask(node);
+            cluster.decide(node);
             cluster.run(size.1 * MS);
         }
         let until = cluster.world.nodes[0].limiter.bans(cluster.wall())[0].until;
         let is_banned =
-            |cluster: &mut Cluster, node| cluster.ask(node).denier().is_some_and(|state| state.is_ban());
+            |cluster: &mut Cluster, node| cluster.decide(node).denier().is_some_and(|state| state.is_ban());
         assert!((0..size.0).all(|node| is_banned(&mut cluster, node)));
-        cluster.roll();
+        cluster.replace_nodes();
         let nodes = cluster.world.alive();
         assert!(nodes.iter().all(|node| is_banned(&mut cluster, *node)));
         let (limiter, now) = (&cluster.world.nodes[nodes[0]].limiter, cluster.wall());
@@ -614,12 +614,12 @@ fn a_ban_reaches_all_nodes_outlives_them_and_can_be_lifted() {
         );
         assert!(limiter.lift_ban(0, KEY, now));
         cluster.run(200 * MS);
-        assert_eq!(cluster.ask(nodes[1]).outcome, Outcome::Admitted);
+        assert_eq!(cluster.decide(nodes[1]).outcome, Outcome::Admitted);
         // The count of denials is reset.
         let bans: Vec<_> = (0..6).map(|_| is_banned(&mut cluster, nodes[2])).collect();
         assert_eq!(bans, [false, false, false, false, false, true]);
         cluster.run(601 * SECOND);
-        assert_eq!(cluster.ask(nodes[0]).outcome, Outcome::Admitted);
+        assert_eq!(cluster.decide(nodes[0]).outcome, Outcome::Admitted);
     }
 }
 
@@ -630,7 +630,7 @@ fn hits_refunded_on_another_node_can_be_spent_again_exactly_once() {
             count_by: CountBy::Descriptor,
             ..rule(&["100000/year"])
         };
-        let mut cluster = Cluster::with(size, service, 0.0, 5);
+        let mut cluster = Cluster::with_rule(size, service, 0.0, 5);
         assert_eq!(cluster.burst(30, 10_000, Duration::ZERO), 10);
         cluster.run(SECOND);
         for (refund, used, admitted) in [(35_000, 65_000, 3), (1_000_000, 0, 10)] {
@@ -650,7 +650,7 @@ fn leases_follow_a_limit_that_requests_state() {
         count_by: CountBy::Descriptor,
         ..rule(&["1/year"])
     };
-    let mut cluster = Cluster::with((10, 4), service, 0.0, 6);
+    let mut cluster = Cluster::with_rule((10, 4), service, 0.0, 6);
     for (limit, admitted) in [(0, 0), (25, 25), (40, 15), (30, 0)] {
         for node in &cluster.world.nodes {
             node.limiter.state_limit(0, KEY, Some(limit), cluster.wall());

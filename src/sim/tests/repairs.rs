@@ -12,13 +12,13 @@ use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// Versions of one log that a frame of an hourly rule tells of, about.
-const VERSIONS_A_FRAME: u64 = 50;
+const VERSIONS_PER_FRAME: u64 = 50;
 
 fn client(number: u64) -> KeyHash {
     KeyHash(u128::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
 
-fn quiet(nodes: usize, window: &str) -> WorldConfig {
+fn quiet_config(nodes: usize, window: &str) -> WorldConfig {
     let rule = Rule::new("repaired", [window.parse().expect("a valid limit")]);
     let mut config = WorldConfig::quiet(nodes, vec![rule], SyncMode::Gossip);
     config.max_keys = 100_000;
@@ -32,7 +32,7 @@ fn run(world: &mut World, time: Duration) {
 }
 
 /// Each client asks so many times, one node after the other.
-fn ask(world: &mut World, nodes: usize, clients: u64, times: usize) {
+fn send_requests(world: &mut World, nodes: usize, clients: u64, times: usize) {
     for round in 0..times {
         for number in 0..clients {
             let node = (number / 40 + round as u64) as usize % nodes;
@@ -48,7 +48,7 @@ fn ask(world: &mut World, nodes: usize, clients: u64, times: usize) {
 }
 
 /// The least that `node` knows of any client.
-fn least_known(world: &World, node: usize) -> u64 {
+fn min_known_count(world: &World, node: usize) -> u64 {
     let counts = world.oracle.rows().map(|(row, _)| world.known(node, row));
     counts.min().unwrap_or(0)
 }
@@ -59,7 +59,7 @@ fn repairs(world: &World) -> u64 {
 }
 
 /// How long it takes until each of `nodes` has met others and knows what they know.
-fn learn(world: &mut World, nodes: &[usize]) -> Duration {
+fn await_catch_up(world: &mut World, nodes: &[usize]) -> Duration {
     let started = world.now();
     let knows = |world: &World, node: usize| {
         let replication = world.replication(node);
@@ -79,10 +79,10 @@ fn learn(world: &mut World, nodes: &[usize]) -> Duration {
 fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are_lost() {
     let (first, count) = (env("WEIR_SEED", 0), env("WEIR_REPAIR_WORLDS", seed_count(3)));
     for seed in first..first + count {
-        let mut world = World::new(quiet(3, "10/hour"), seed);
+        let mut world = World::new(quiet_config(3, "10/hour"), seed);
         run(&mut world, Duration::from_secs(2));
         let clients = 12_000;
-        ask(&mut world, 3, clients, 5);
+        send_requests(&mut world, 3, clients, 5);
         world.set_link(Link {
             loss: 0.2,
             ..Link::default()
@@ -96,15 +96,15 @@ fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are
             for node in restarted {
                 world.inject(&Fault::Restart { node: *node });
             }
-            learn(&mut world, restarted);
+            await_catch_up(&mut world, restarted);
             for node in restarted {
                 assert_eq!(
-                    least_known(&world, *node),
+                    min_known_count(&world, *node),
                     5,
                     "seed {seed}: n{node} after its restart"
                 );
             }
-            let missing = restarted.len() as u64 * clients * 5 / VERSIONS_A_FRAME;
+            let missing = restarted.len() as u64 * clients * 5 / VERSIONS_PER_FRAME;
             let sent = repairs(&world) - before;
             assert!(
                 sent < 3 * missing,
@@ -123,10 +123,10 @@ fn repairs_end_and_cost_what_is_missing_though_nodes_restart_while_datagrams_are
 #[test]
 fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over() {
     for seed in 0..10 {
-        let mut world = World::new(quiet(3, "100/second"), seed);
+        let mut world = World::new(quiet_config(3, "100/second"), seed);
         // The last window ends at 3 s, and its rows are forgotten two seconds later.
         run(&mut world, Duration::from_millis(2_900));
-        ask(&mut world, 3, 30, 3);
+        send_requests(&mut world, 3, 30, 3);
         world.inject(&Fault::Crash { node: 1 });
         // They meet the others around that time.
         for _ in 0..10 {
@@ -134,7 +134,7 @@ fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over(
             world.inject(&Fault::Join);
         }
         let joined: Vec<_> = (3..13).collect();
-        let took = learn(&mut world, &joined);
+        let took = await_catch_up(&mut world, &joined);
         // Membership alone takes up to a second and a half.
         assert!(took < Duration::from_secs(3), "seed {seed}: {took:?}");
         assert!(
@@ -146,14 +146,14 @@ fn a_joiner_does_not_wait_for_what_a_dead_peer_counted_in_windows_that_are_over(
 }
 
 #[test]
-fn a_joiner_learns_for_as_long_as_there_is_something_to_learn() {
-    let mut config = quiet(1, "10/hour");
+fn a_joiner_is_not_caught_up_while_counts_are_missing() {
+    let mut config = quiet_config(1, "10/hour");
     config.replication.repair_frames_per_second = 50;
     let mut world = World::new(config, 1);
     run(&mut world, Duration::from_secs(1));
-    ask(&mut world, 1, 40_000, 1);
+    send_requests(&mut world, 1, 40_000, 1);
     world.inject(&Fault::Join);
-    let took = learn(&mut world, &[1]);
+    let took = await_catch_up(&mut world, &[1]);
     assert!(took > Duration::from_secs(12), "{took:?} prove little");
-    assert_eq!(least_known(&world, 1), 1);
+    assert_eq!(min_known_count(&world, 1), 1);
 }

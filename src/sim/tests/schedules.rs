@@ -8,7 +8,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
 use super::{env, seed_count};
 use crate::cluster::fault::{Fault, FaultReport};
@@ -20,7 +20,7 @@ use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// What the schedule of `seed` came to; panics with the end of its trace if it breaks an invariant.
-fn report_of(seed: u64) -> ScheduleReport {
+fn run_seed(seed: u64) -> ScheduleReport {
     let mut schedule = Schedule::random(seed);
     run_schedule(&schedule, seed).unwrap_or_else(|(violation, _)| {
         schedule.world.trace = true;
@@ -36,7 +36,7 @@ fn every_replica_converges_to_the_truth_after_the_network_heals() {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let reports = std::thread::scope(|scope| {
         let seeds = |from| (first..first + count).skip(from).step_by(threads);
-        let run = |from| scope.spawn(move || seeds(from).map(report_of).collect::<Vec<_>>());
+        let run = |from| scope.spawn(move || seeds(from).map(run_seed).collect::<Vec<_>>());
         let runs: Vec<_> = (0..threads).map(run).collect();
         let reports = runs
             .into_iter()
@@ -80,20 +80,20 @@ fn every_replica_converges_to_the_truth_after_the_network_heals() {
 }
 
 /// A fault-free world with one client, whose requests come evenly spaced to random nodes.
-struct Bounded {
+struct SteadyLoad {
     limit: u64,
     rate: f64,
     world: WorldConfig,
 }
 
-impl Bounded {
+impl SteadyLoad {
     fn random(rng: &mut SmallRng) -> Self {
         let limit = rng.random_range(10..=2_000_u64);
         let rule = Rule::new(
             "bounded",
             [format!("{limit}/hour").parse().expect("a valid limit")],
         );
-        let significance = Significance {
+        let significance = SendThresholds {
             alpha_permille: rng.random_range(10..=990),
             epsilon_permille: rng.random_range(0..=100),
         };
@@ -125,9 +125,9 @@ impl Bounded {
     /// more for the request at the very edge of that time.
     fn excess_max(&self) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
-        let unheard = self.world.replication.coalesce + delay + jitter * 20;
+        let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
-        (self.rate * unheard.as_secs_f64()).ceil() + 1.0 + epsilon * self.limit as f64
+        (self.rate * propagation.as_secs_f64()).ceil() + 1.0 + epsilon * self.limit as f64
     }
 
     /// Offers twice the limit, and says what was admitted above it.
@@ -153,7 +153,7 @@ fn gossip_admits_no_more_than_the_documented_bound_above_the_limit() {
     let (mut exceeded, mut nearest) = (0, 0.0_f64);
     for seed in first..first + count {
         let mut rng = SmallRng::seed_from_u64(seed);
-        let bounded = Bounded::random(&mut rng);
+        let bounded = SteadyLoad::random(&mut rng);
         let (excess, most) = (bounded.excess(&mut rng, seed), bounded.excess_max());
         assert!(
             excess as f64 <= most,
@@ -194,7 +194,7 @@ fn with_many_keys(nodes: usize, keys: u64) -> World {
 }
 
 /// Runs until `node` holds `keys` rows and calls itself caught up.
-fn learns(world: &mut World, node: usize, keys: u64) {
+fn await_rows(world: &mut World, node: usize, keys: u64) {
     let deadline = world.now() + Duration::from_secs(60);
     while !world.replication(node).is_caught_up() || world.replication(node).stats().rows < keys {
         let stats = world.replication(node).stats();
@@ -217,22 +217,22 @@ fn learns(world: &mut World, node: usize, keys: u64) {
 fn a_joiner_learns_more_rows_than_one_answer_or_buffer_holds() {
     let mut world = with_many_keys(1, 150_000);
     world.inject(&Fault::Join);
-    learns(&mut world, 1, 150_000);
+    await_rows(&mut world, 1, 150_000);
     // What is counted afterwards reaches it as well.
     world
         .request(0, 0, KeyHash(42), Hits::ONE)
         .expect("nothing is judged");
-    learns(&mut world, 1, 150_001);
+    await_rows(&mut world, 1, 150_001);
 }
 
 #[test]
-fn a_restarted_node_learns_the_rows_of_its_former_life_from_a_relay() {
+fn a_restarted_node_gets_its_previous_rows_from_a_relay() {
     let mut world = with_many_keys(2, 30_000);
     world.inject(&Fault::Crash { node: 0 });
     let gone = world.now() + Duration::from_secs(3);
     world.run_until(gone).expect("nothing is judged");
     world.inject(&Fault::Restart { node: 0 });
-    learns(&mut world, 0, 30_000);
+    await_rows(&mut world, 0, 30_000);
 }
 
 /// Clients are odd numbers, spread as hashes are.
@@ -287,7 +287,7 @@ fn two_hundred_windows_of_new_keys_joins_crashes_and_leaves_leave_nothing_behind
 
 /// What a flood left of a quiet cluster of three with `max_keys` rows each, and how many of the 120 clients
 /// were denied: 60 came before it, 60 after.
-fn flooded(flood: Flood, max_keys: u32) -> (World, usize) {
+fn run_flood(flood: Flood, max_keys: u32) -> (World, usize) {
     let mut config = WorldConfig::quiet(3, vec![rule(&["1000/hour"])], SyncMode::Gossip);
     config.max_keys = max_keys;
     // Every row is told, or nobody would hold another's single hits.
@@ -295,18 +295,18 @@ fn flooded(flood: Flood, max_keys: u32) -> (World, usize) {
     config.replication.significance = config.significance;
     let mut world = World::new(config, 5);
     world.run_until(Duration::from_secs(1)).expect("every step holds");
-    let mut denied = count(&mut world, 0..60);
+    let mut denied = count_denied(&mut world, 0..60);
     world.inject(&Fault::Flood { flood, frames: 1_000 });
     let later = world.now() + Duration::from_secs(7);
     world.run_until(later).expect("every step holds");
-    denied += count(&mut world, 60..120);
+    denied += count_denied(&mut world, 60..120);
     let settled = world.now() + Duration::from_secs(2);
     world.run_until(settled).expect("every step holds");
     (world, denied)
 }
 
 /// One request of each client, to one node after the other; returns how many were denied.
-fn count(world: &mut World, clients: std::ops::Range<u64>) -> usize {
+fn count_denied(world: &mut World, clients: std::ops::Range<u64>) -> usize {
     let mut denied = 0;
     for number in clients {
         let node = number as usize % 3;
@@ -355,7 +355,7 @@ fn a_peer_that_floods_rows_fills_no_more_than_the_table_and_erases_no_count() {
         Flood::Logs,
         Flood::Subjects,
     ] {
-        let (mut world, denied) = flooded(flood, 512);
+        let (mut world, denied) = run_flood(flood, 512);
         assert!(world.faults().flooded >= 24_000, "{flood:?}");
         let judged = [world.check_flood(), world.check_claimed(), world.check_kept()];
         for outcome in judged {

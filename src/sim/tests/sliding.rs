@@ -7,7 +7,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use weir_core::decide::Outcome;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::{Algorithm, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
 
 use super::{env, seed_count};
 use crate::cluster::fault::Fault;
@@ -24,7 +24,7 @@ fn sliding(window: &str) -> Rule {
 }
 
 /// A cluster under one sliding rule, and the truth about its one client.
-struct Judged {
+struct SlidingRun {
     world: World,
     starts_at: UnixMillis,
     rule: Rule,
@@ -32,7 +32,7 @@ struct Judged {
     admitted: Vec<Duration>,
 }
 
-impl Judged {
+impl SlidingRun {
     fn new(config: WorldConfig, seed: u64) -> Self {
         Self {
             starts_at: config.starts_at,
@@ -48,7 +48,7 @@ impl Judged {
     }
 
     /// One request. Answers whether it was admitted, and by how much all that counts then is above the limit.
-    fn ask(&mut self, node: usize) -> (bool, f64) {
+    fn send(&mut self, node: usize) -> (bool, f64) {
         let decision = self
             .world
             .request(node, 0, CLIENT, Hits::ONE)
@@ -74,7 +74,7 @@ impl Judged {
     }
 
     /// The most that was admitted within a period, wherever it begins.
-    fn most_in_a_period(&self) -> usize {
+    fn max_per_period(&self) -> usize {
         let period = self.rule.windows[0].period.nominal();
         let within = |start: &Duration| {
             let from_then = self.admitted.iter().filter(|at| **at >= *start);
@@ -92,7 +92,7 @@ struct Traffic {
 impl Traffic {
     fn random(rng: &mut SmallRng) -> Self {
         let limit = rng.random_range(10..=1_000_u64);
-        let significance = Significance {
+        let significance = SendThresholds {
             alpha_permille: rng.random_range(10..=990),
             epsilon_permille: rng.random_range(0..=50),
         };
@@ -125,42 +125,42 @@ impl Traffic {
     /// What docs/limits.md allows above the limit: what arrives while a count is on its way, and ε·L of each window.
     fn excess_max(&self, limit: u64) -> f64 {
         let Link { delay, jitter, .. } = self.world.link;
-        let unheard = self.world.replication.coalesce + delay + jitter * 20;
+        let propagation = self.world.replication.coalesce + delay + jitter * 20;
         let epsilon = f64::from(self.world.significance.epsilon_permille) / 1_000.0;
-        (self.rate * unheard.as_secs_f64()).ceil() + 1.0 + 2.0 * epsilon * limit as f64
+        (self.rate * propagation.as_secs_f64()).ceil() + 1.0 + 2.0 * epsilon * limit as f64
     }
 }
 
 #[test]
-fn what_slides_admits_no_more_than_the_documented_bound_above_the_limit() {
+fn over_admission_stays_within_the_documented_bound() {
     let (first, worlds) = (env("WEIR_SEED", 0), env("WEIR_SLIDING_WORLDS", seed_count(100)));
     let (mut exceeded, mut denied, mut nearest) = (0, 0, 0.0_f64);
     for seed in first..first + worlds {
         let mut rng = SmallRng::seed_from_u64(seed);
         let traffic = Traffic::random(&mut rng);
-        let mut judged = Judged::new(traffic.world.clone(), seed);
-        let most = traffic.excess_max(judged.limit);
-        judged.run_until(Duration::from_secs(1));
-        let begun = judged.world.now();
+        let mut run = SlidingRun::new(traffic.world.clone(), seed);
+        let most = traffic.excess_max(run.limit);
+        run.run_until(Duration::from_secs(1));
+        let begun = run.world.now();
         let requests = (traffic.rate * 7.0) as u64;
         let mut highest = 0.0_f64;
         for request in 0..requests {
-            judged.run_until(begun + Duration::from_secs_f64(request as f64 / traffic.rate));
-            let (is_admitted, excess) = judged.ask(rng.random_range(0..traffic.world.nodes));
+            run.run_until(begun + Duration::from_secs_f64(request as f64 / traffic.rate));
+            let (is_admitted, excess) = run.send(rng.random_range(0..traffic.world.nodes));
             denied += u64::from(!is_admitted);
             highest = if is_admitted { highest.max(excess) } else { highest };
         }
         assert!(
             highest <= most,
             "seed {seed}: {highest:.1} above {} at {:.0}/s, the bound is {most:.1}: {:?} {:?}",
-            judged.limit,
+            run.limit,
             traffic.rate,
             traffic.world.link,
             traffic.world.significance,
         );
-        let in_a_period = judged.most_in_a_period() as f64;
+        let in_a_period = run.max_per_period() as f64;
         assert!(
-            in_a_period <= 2.0 * (judged.limit as f64 + most),
+            in_a_period <= 2.0 * (run.limit as f64 + most),
             "seed {seed}: {in_a_period}"
         );
         exceeded += u64::from(highest > 0.0);
@@ -176,37 +176,37 @@ fn what_slides_admits_no_more_than_the_documented_bound_above_the_limit() {
 }
 
 /// Three nodes whose client has used up 60 of 60 in the first half minute, at the end of that minute.
-fn full_before_the_turn(config: WorldConfig) -> Judged {
-    let mut judged = Judged::new(config, 3);
-    judged.run_until(Duration::from_secs(1));
+fn exhausted_window(config: WorldConfig) -> SlidingRun {
+    let mut run = SlidingRun::new(config, 3);
+    run.run_until(Duration::from_secs(1));
     for request in 0..60 {
-        judged.run_until(Duration::from_secs(1) + Duration::from_millis(request * 500));
-        assert!(judged.ask(request as usize % 3).0);
+        run.run_until(Duration::from_secs(1) + Duration::from_millis(request * 500));
+        assert!(run.send(request as usize % 3).0);
     }
-    judged.run_until(Duration::from_secs(50));
-    assert!((0..3).all(|node| !judged.ask(node).0));
-    judged
+    run.run_until(Duration::from_secs(50));
+    assert!((0..3).all(|node| !run.send(node).0));
+    run
 }
 
 #[test]
 fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() {
-    let mut judged = full_before_the_turn(WorldConfig::quiet(
+    let mut run = exhausted_window(WorldConfig::quiet(
         3,
         vec![sliding("60/minute")],
         SyncMode::Gossip,
     ));
     // The minute turns at 60 s. Who comes then has seen nothing of what still counts, and nor has who restarts.
-    judged.run_until(Duration::from_secs(62));
-    judged.world.inject(&Fault::Join);
-    judged.world.inject(&Fault::Crash { node: 0 });
-    judged.run_until(Duration::from_secs(70));
-    judged.world.inject(&Fault::Restart { node: 0 });
-    judged.run_until(Duration::from_secs(80));
+    run.run_until(Duration::from_secs(62));
+    run.world.inject(&Fault::Join);
+    run.world.inject(&Fault::Crash { node: 0 });
+    run.run_until(Duration::from_secs(70));
+    run.world.inject(&Fault::Restart { node: 0 });
+    run.run_until(Duration::from_secs(80));
     let mut admitted = 0;
     for second in 80..120 {
         for (turn, node) in (0..).zip([3, 0, 1, 2]) {
-            judged.run_until(Duration::from_secs(second) + Duration::from_millis(200 * turn));
-            let (is_admitted, excess) = judged.ask(node);
+            run.run_until(Duration::from_secs(second) + Duration::from_millis(200 * turn));
+            let (is_admitted, excess) = run.send(node);
             assert!(
                 !is_admitted || excess <= 0.0,
                 "{excess} above the limit at {second} s by node {node}"
@@ -220,26 +220,26 @@ fn a_quiet_client_is_told_the_same_by_every_node_and_by_one_that_joined_since() 
 
 #[test]
 fn a_partition_lets_each_side_slide_alone_and_the_counts_meet_again() {
-    let mut judged = full_before_the_turn(WorldConfig::quiet(
+    let mut run = exhausted_window(WorldConfig::quiet(
         3,
         vec![sliding("60/minute")],
         SyncMode::Gossip,
     ));
-    judged.world.inject(&Fault::Partition {
+    run.world.inject(&Fault::Partition {
         side: vec![0],
         one_way: false,
         lasts: Duration::from_secs(40),
     });
-    judged.run_until(Duration::from_secs(90));
+    run.run_until(Duration::from_secs(90));
     let mut admitted = 0;
-    while judged.ask(0).0 || judged.ask(1).0 {
+    while run.send(0).0 || run.send(1).0 {
         admitted += 1;
     }
     // Half of the minute before counts on both sides, and neither knows what the other admits now.
-    assert_eq!(judged.admitted.len(), 60 + 60, "{admitted}");
-    judged.run_until(Duration::from_secs(110));
+    assert_eq!(run.admitted.len(), 60 + 60, "{admitted}");
+    run.run_until(Duration::from_secs(110));
     assert!(
-        (0..3).all(|node| !judged.ask(node).0),
+        (0..3).all(|node| !run.send(node).0),
         "all know of 60 of this minute, and of 10 of the one before"
     );
 }

@@ -21,7 +21,7 @@ fn rule(windows: &[&str]) -> Rule {
 }
 
 /// `nodes` nodes of bounded mode, of which each founds alone if it hears of nobody for half a second.
-fn founders(nodes: usize) -> WorldConfig {
+fn founder_config(nodes: usize) -> WorldConfig {
     let roster = RosterConfig {
         skew: Duration::from_millis(200),
         min_roster: 1,
@@ -39,7 +39,7 @@ fn founders(nodes: usize) -> WorldConfig {
 }
 
 /// Offers `hits` to `node`, one after the other, and returns how many were admitted.
-fn ask(world: &mut World, node: usize, hits: u64) -> u64 {
+fn send_requests(world: &mut World, node: usize, hits: u64) -> u64 {
     let before = world.oracle.total;
     for _ in 0..hits {
         let charge = Charge {
@@ -64,14 +64,14 @@ fn run(world: &mut World, time: Duration) {
 }
 
 #[test]
-fn rights_that_were_spent_stay_spent_when_all_nodes_start_from_their_snapshots() {
+fn spent_tokens_stay_spent_when_all_nodes_start_from_their_snapshots() {
     const SECOND: Duration = Duration::from_secs(1);
     for nodes in 1..=4 {
         for seed in 0..10 {
-            let mut world = World::new(founders(nodes), seed);
+            let mut world = World::new(founder_config(nodes), seed);
             // The first window that begins after all have met.
             run(&mut world, SECOND * 31);
-            let first: u64 = (0..nodes).map(|node| ask(&mut world, node, 3)).sum();
+            let first: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 3)).sum();
             assert_eq!(first, 3 * nodes as u64, "{nodes} nodes, seed {seed}");
             run(&mut world, SECOND);
             let mut again = 0;
@@ -82,13 +82,13 @@ fn rights_that_were_spent_stay_spent_when_all_nodes_start_from_their_snapshots()
                 world.inject(&Fault::Restore { node: 0 });
                 run(&mut world, SECOND);
                 let most = if life == 0 { 2 } else { LIMIT };
-                again += ask(&mut world, 0, most);
+                again += send_requests(&mut world, 0, most);
                 run(&mut world, SECOND);
             }
             assert_eq!(first + again, LIMIT, "{nodes} nodes, seed {seed}");
             (1..nodes).for_each(|node| world.inject(&Fault::Restore { node }));
             run(&mut world, SECOND * 6);
-            let more: u64 = (0..nodes).map(|node| ask(&mut world, node, 2)).sum();
+            let more: u64 = (0..nodes).map(|node| send_requests(&mut world, node, 2)).sum();
             assert_eq!(more, 0, "{nodes} nodes, seed {seed}");
             assert!(world.faults().restored > 0);
         }
@@ -96,11 +96,11 @@ fn rights_that_were_spent_stay_spent_when_all_nodes_start_from_their_snapshots()
 }
 
 #[test]
-fn what_a_founders_snapshot_did_not_know_is_taken_off_when_others_bring_theirs() {
+fn hits_missing_from_a_founders_snapshot_are_deducted_when_others_restore() {
     // What a node does not know yet, it would still admit.
     let config = WorldConfig {
         judge: false,
-        ..founders(2)
+        ..founder_config(2)
     };
     let mut world = World::new(config, 1);
     world
@@ -109,16 +109,16 @@ fn what_a_founders_snapshot_did_not_know_is_taken_off_when_others_bring_theirs()
     // Node 0 stops before node 1 admits anything.
     world.inject(&Fault::Crash { node: 0 });
     run(&mut world, Duration::from_secs(1));
-    let known_to_one = ask(&mut world, 1, LIMIT);
+    let known_to_one = send_requests(&mut world, 1, LIMIT);
     assert!(known_to_one >= LIMIT / 2);
     world.inject(&Fault::Crash { node: 1 });
     world.inject(&Fault::Restore { node: 0 });
     run(&mut world, Duration::from_secs(1));
-    assert_eq!(ask(&mut world, 0, 2), 2);
+    assert_eq!(send_requests(&mut world, 0, 2), 2);
     world.inject(&Fault::Restore { node: 1 });
     // It tells what nobody else does once it is sure of that.
     run(&mut world, Duration::from_secs(8));
-    let more: u64 = (0..2).map(|node| ask(&mut world, node, LIMIT)).sum();
+    let more: u64 = (0..2).map(|node| send_requests(&mut world, node, LIMIT)).sum();
     assert_eq!(known_to_one + 2 + more, LIMIT);
 }
 
@@ -135,7 +135,7 @@ fn admitted(world: &World, length: u64, until: Duration) -> Vec<u64> {
 }
 
 #[test]
-fn a_node_that_stood_still_learns_before_it_decides() {
+fn a_paused_node_catches_up_before_it_decides() {
     let mut paused = 0;
     for seed in 0..seed_count(200) {
         let config = WorldConfig::quiet(3, vec![rule(&["20/4s"])], SyncMode::Gossip);
@@ -177,7 +177,7 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
             let config = WorldConfig::quiet(2, vec![rule(&["20/hour"])], modes);
             let mut world = World::new(config, 1);
             run(&mut world, Duration::from_secs(3));
-            let ask = |world: &mut World, hits| -> u64 {
+            let send_requests = |world: &mut World, hits| -> u64 {
                 let before = world.oracle.total;
                 for node in [0, 1].repeat(hits) {
                     world.knock(node, 0, KeyHash(7));
@@ -185,7 +185,7 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
                 }
                 world.oracle.total - before
             };
-            assert_eq!(ask(&mut world, 5), 10);
+            assert_eq!(send_requests(&mut world, 5), 10);
             let set = |world: &mut World, by_ms| {
                 (0..wrong).for_each(|node| world.inject(&Fault::SetClock { node, by_ms }));
             };
@@ -194,13 +194,13 @@ fn a_clock_that_is_set_wrong_and_right_again_forgets_nothing_of_the_window_in_pr
             set(&mut world, -by_ms);
             run(&mut world, Duration::from_secs(1));
             let most = if modes == SyncMode::Local { 30 } else { 10 };
-            assert_eq!(ask(&mut world, 40), most, "{modes} {by_ms} {wrong}");
+            assert_eq!(send_requests(&mut world, 40), most, "{modes} {by_ms} {wrong}");
         }
     }
 }
 
 #[test]
-fn what_was_counted_by_a_clock_far_ahead_does_not_stay() {
+fn counts_from_a_clock_far_ahead_are_dropped() {
     let mut config = WorldConfig::quiet(2, vec![rule(&["20/hour"])], SyncMode::Gossip);
     config.judge = false;
     // Every row is told.
@@ -232,7 +232,7 @@ fn what_was_counted_by_a_clock_far_ahead_does_not_stay() {
 }
 
 #[test]
-fn every_replica_converges_whoever_stands_still_and_whatever_clocks_are_set_to() {
+fn every_replica_converges_despite_pauses_and_clock_jumps() {
     let mut happened = (0, 0);
     for seed in 0..seed_count(400) {
         let mut schedule = Schedule::random(seed);

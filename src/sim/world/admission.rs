@@ -11,10 +11,10 @@ use weir_core::lease::Permit;
 
 use super::event::Event;
 use super::state::World;
-use crate::checks::eviction::Touched;
+use crate::checks::eviction::TouchedRow;
 use crate::checks::oracle::Violation;
 use crate::requests::request::{Exchange, Request, WaitReport};
-use crate::requests::waiting::{Bell, Waiter, lock};
+use crate::requests::waiting::{RequestWaker, Waiter, lock};
 
 impl World {
     /// A client asks `node` now; whether it waits, and what becomes of it, is in [`World::waits`].
@@ -33,14 +33,14 @@ impl World {
         lasts: Duration,
     ) -> Result<(), Violation> {
         let exchange = Exchange {
-            lasts,
+            duration: lasts,
             ..Exchange::default()
         };
-        self.begin(node, request, exchange)
+        self.start_request(node, request, exchange)
     }
 
     /// [`World::arrive`] for a request that continues as `exchange` if it is admitted.
-    pub(crate) fn begin(
+    pub(crate) fn start_request(
         &mut self,
         node: usize,
         request: Request,
@@ -48,10 +48,10 @@ impl World {
     ) -> Result<(), Violation> {
         self.oracle.offered += 1;
         let at = &self.nodes[node];
-        let lead = at.limiter.counters().lead();
+        let scope = at.limiter.counters().lead();
         let decision = at
             .limiter
-            .check_with(&request.charges, lead, at.now(self.now).wall);
+            .check_with(&request.charges, scope, at.now(self.now).wall);
         if decision.short.is_empty() {
             let report = &mut self.waits.report;
             match decision.outcome {
@@ -59,33 +59,33 @@ impl World {
                 Outcome::Denied { .. } => report.denied += 1,
             }
             self.start_exchange(node, &request.charges, (&decision, Permit::default()), exchange);
-            self.record(node, &request.charges, &decision)?;
-            return self.serve();
+            self.record_decision(node, &request.charges, &decision)?;
+            return self.poll_woken();
         }
         let admission = Admission::new(
             decision,
-            WaitLimits::new(request.wait, self.confirmation_patience).with_queues(),
+            WaitLimits::new(request.wait, self.lease_wait).with_queues(),
         );
         let gives_up_at = self.now.checked_add(request.stays);
         let waiter = self.waits.insert(Waiter {
             node,
             request,
-            since: self.now,
+            arrived_at: self.now,
             exchange,
             admission,
             timer: None,
         });
         if let Some(at) = gives_up_at {
-            self.at(
+            self.schedule(
                 at,
-                Event::WaitOver {
+                Event::EndWait {
                     waiter,
-                    is_given_up: true,
+                    is_disconnect: true,
                 },
             );
         }
-        self.advance(waiter)?;
-        self.serve()
+        self.poll_waiter(waiter)?;
+        self.poll_woken()
     }
 
     /// What became of the requests so far.
@@ -101,37 +101,37 @@ impl World {
     }
 
     /// The deadline of a request has passed, or its client disconnects.
-    pub(crate) fn wait_over(&mut self, id: u64, is_given_up: bool) -> Result<(), Violation> {
+    pub(crate) fn end_wait(&mut self, id: u64, is_given_up: bool) -> Result<(), Violation> {
         if !is_given_up {
-            return self.advance(id);
+            return self.poll_waiter(id);
         }
         self.waits.report.gone += u64::from(self.waits.waiters.remove(&id).is_some());
         Ok(())
     }
 
     /// Advances the requests that were woken.
-    pub(crate) fn serve(&mut self) -> Result<(), Violation> {
+    pub(crate) fn poll_woken(&mut self) -> Result<(), Violation> {
         loop {
-            let Some(id) = lock(&self.waits.rung).pop_front() else {
+            let Some(id) = lock(&self.waits.woken).pop_front() else {
                 return Ok(());
             };
-            self.advance(id)?;
+            self.poll_waiter(id)?;
         }
     }
 
-    fn advance(&mut self, id: u64) -> Result<(), Violation> {
+    fn poll_waiter(&mut self, id: u64) -> Result<(), Violation> {
         let Some(mut waiter) = self.waits.waiters.remove(&id) else {
             return Ok(());
         };
         if let Some(at) = self.resumes_at(waiter.node) {
             self.waits.waiters.insert(id, waiter);
             let (waiter, is_given_up) = (id, false);
-            self.at(at, Event::WaitOver { waiter, is_given_up });
+            self.schedule(at, Event::EndWait { waiter, is_disconnect: is_given_up });
             return Ok(());
         }
-        let waker = Waker::from(Arc::new(Bell {
-            waiter: id,
-            rung: Arc::clone(&self.waits.rung),
+        let waker = Waker::from(Arc::new(RequestWaker {
+            waiter_id: id,
+            woken: Arc::clone(&self.waits.woken),
         }));
         let (node, at) = (waiter.node, &self.nodes[waiter.node]);
         let context = &mut Context::from_waker(&waker);
@@ -140,32 +140,32 @@ impl World {
             .poll(&at.limiter, &waiter.request.charges, at.now(self.now), context);
         let wakes = waiter.admission.take_wake();
         if let Poll::Ready(end) = progress {
-            self.finish(waiter, end)?;
+            self.finish_waiter(waiter, end)?;
         } else {
             let deadline = waiter
                 .admission
                 .deadline()
                 .map(|deadline| at.virtual_time(deadline));
             if let Some(at) = deadline.filter(|_| deadline != waiter.timer) {
-                self.at(
+                self.schedule(
                     at,
-                    Event::WaitOver {
+                    Event::EndWait {
                         waiter: id,
-                        is_given_up: false,
+                        is_disconnect: false,
                     },
                 );
             }
             waiter.timer = deadline;
             self.waits.waiters.insert(id, waiter);
         }
-        if wakes { self.announce(node, &[]) } else { Ok(()) }
+        if wakes { self.wake_gossip(node, &[]) } else { Ok(()) }
     }
 
-    fn finish(&mut self, waiter: Waiter, end: AdmissionEnd) -> Result<(), Violation> {
+    fn finish_waiter(&mut self, waiter: Waiter, end: AdmissionEnd) -> Result<(), Violation> {
         let Waiter {
             node,
             request,
-            since,
+            arrived_at: since,
             exchange,
             mut admission,
             ..
@@ -194,26 +194,26 @@ impl World {
             times.push(self.now - since);
         }
         self.start_exchange(node, &request.charges, (&decision, permit), exchange);
-        self.record(node, &request.charges, &decision)
+        self.record_decision(node, &request.charges, &decision)
     }
 
     /// Wakes the gossip thread of `node`.
-    pub(crate) fn announce(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
+    pub(crate) fn wake_gossip(&mut self, node: usize, touched: &[TouchedRow]) -> Result<(), Violation> {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         match &mut at.cpu {
             Some(cpu) => cpu.is_woken = true,
             None => at.replication.handle_local_change(now),
         }
-        self.settle(node, touched)
+        self.flush_and_check(node, touched)
     }
 
     /// Tells the oracle of a final decision, and checks the invariants.
-    fn record(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
+    fn record_decision(&mut self, node: usize, charges: &[Charge], decision: &Decision) -> Result<(), Violation> {
         let is_admitted = decision.outcome == Outcome::Admitted;
         #[cfg(test)]
         crate::digest::record_decision(self.now, node, decision);
-        self.note(|| format!("n{node} {charges:x?} {decision:?}"));
+        self.add_trace(|| format!("n{node} {charges:x?} {decision:?}"));
         let mut rows: SmallVec<[(RowKey, u64); 4]> = SmallVec::new();
         for state in decision.windows.iter().filter(|state| state.is_window()) {
             let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
@@ -229,7 +229,7 @@ impl World {
             };
             rows.push((row, state.limit));
             if is_admitted {
-                self.admit(node, row, state.limit, charge.hits.get().into())?;
+                self.record_admission(node, row, state.limit, charge.hits.get().into())?;
                 if self.waits.measures_convergence && state.remaining * 10 <= state.limit {
                     self.follow(node, row);
                 }
@@ -248,38 +248,38 @@ impl World {
         {
             self.check_consumed(node, row)?;
             if is_admitted {
-                self.check_rights(row, *limit)?;
+                self.check_tokens(row, *limit)?;
             }
         }
         let touched: Vec<_> = rows
             .iter()
-            .map(|(row, _)| Touched {
+            .map(|(row, _)| TouchedRow {
                 row: *row,
                 claimed: None,
             })
             .collect();
         if decision.due.is_due() {
-            self.announce(node, &touched)
+            self.wake_gossip(node, &touched)
         } else if self.config.judge && self.config.bounded.is_none() {
-            self.settle(node, &touched)
+            self.flush_and_check(node, &touched)
         } else {
             Ok(())
         }
     }
 
-    fn admit(&mut self, node: usize, row: RowKey, limit: u64, hits: u64) -> Result<(), Violation> {
+    fn record_admission(&mut self, node: usize, row: RowKey, limit: u64, hits: u64) -> Result<(), Violation> {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
         let view = counters.find(&row).and_then(|found| counters.view(found));
         self.oracle.count(row, &at.replica, hits);
-        let admission = crate::checks::bounded_limit::Admission {
+        let admission = crate::checks::bounded_limit::RowAdmission {
             row,
             limit,
             hits,
             is_bounded: view.is_some_and(|view| view.bounded),
-            by_newcomer: at.started() >= self.switched_at,
+            is_by_new_node: at.started_at() >= self.switched_at,
         };
-        let judged = self.promise.admitted(&admission);
-        judged.map_err(|what| self.violation(format!("n{node}: {what}")))
+        let result = self.limit_checker.check(&admission);
+        result.map_err(|what| self.violation(format!("n{node}: {what}")))
     }
 }

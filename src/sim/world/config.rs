@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
-use weir_core::{Rule, Significance, SyncMode, UnixMillis};
+use weir_core::{Rule, SendThresholds, SyncMode, UnixMillis};
 
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
@@ -66,7 +66,7 @@ pub struct WorldConfig {
     /// The sync mode.
     pub mode: SyncMode,
     /// α and ε.
-    pub significance: Significance,
+    pub significance: SendThresholds,
     /// Rows a node holds at most.
     pub max_keys: u32,
     /// Replication's settings.
@@ -99,7 +99,7 @@ impl WorldConfig {
             nodes,
             rules,
             mode,
-            significance: Significance::default(),
+            significance: SendThresholds::default(),
             max_keys: 4_096,
             replication: ReplicationConfig::default(),
             link: Link::default(),

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weir_core::RowKey;
-use weir_core::gossip::Claim;
+use weir_core::gossip::LogClaim;
 use weir_core::replica::ReplicaId;
 use weir_core::table::CapacityLoss;
 
 use super::state::World;
-use crate::checks::eviction::{Released, check_kept};
+use crate::checks::eviction::{PublishedRow, check_memory};
 use crate::checks::oracle::Violation;
 use crate::cluster::flood;
 
 /// A replica that is gone is remembered for so long even if nothing is left of it: 60 s, and the time that
 /// its death takes to be noticed.
-const REMEMBERED: Duration = Duration::from_secs(65);
+const DEAD_RETENTION: Duration = Duration::from_secs(65);
 
 impl World {
     /// After the network has healed and everything has settled: every live node holds, of every replica,
@@ -29,7 +29,7 @@ impl World {
             let counts: Vec<_> = alive.iter().map(|node| self.counts(*node, row)).collect();
             for (replica, truth) in admitted {
                 let owner = alive.iter().find(|node| self.nodes[**node].replica == *replica);
-                let released = owner.map(|node| self.released(*node, row));
+                let released = owner.map(|node| self.published_count(*node, row));
                 let held: Vec<u64> = counts
                     .iter()
                     .map(|c| c.get(replica).copied().unwrap_or(0))
@@ -56,12 +56,12 @@ impl World {
 
     /// A node relays a log only up to its first hole, and a hole that a flood caused stays while the flood's rows do.
     fn relays_all(&self, node: usize, replica: &ReplicaId) -> bool {
-        let has_hole = |claim: &Claim| claim.log == *replica && claim.hole.is_some();
+        let has_hole = |claim: &LogClaim| claim.log == *replica && claim.hole.is_some();
         self.faults().floods == 0 || !self.nodes[node].replication.claims().iter().any(has_hole)
     }
 
     /// What a live node must have told the others by now: all it counted, unless it may hold it back.
-    fn released(&self, node: usize, row: &RowKey) -> u64 {
+    fn published_count(&self, node: usize, row: &RowKey) -> u64 {
         let at = &self.nodes[node];
         let counters = at.limiter.counters();
         let Some(view) = counters.find(row).and_then(|found| counters.view(found)) else {
@@ -95,25 +95,25 @@ impl World {
             .iter()
             .map(|node| self.nodes[*node].replication.claims())
             .collect();
-        for (giver, given) in alive.iter().zip(&claims) {
-            for (taker, taken) in alive.iter().zip(&claims).filter(|(taker, _)| *taker != giver) {
-                for claim in given.iter().filter(|claim| self.can_give(*giver, claim)) {
+        for (source, given) in alive.iter().zip(&claims) {
+            for (target, taken) in alive.iter().zip(&claims).filter(|(target, _)| *target != source) {
+                for claim in given.iter().filter(|claim| self.can_relay(*source, claim)) {
                     let held = taken.iter().find(|held| held.log == claim.log);
                     // What a node evicted of its own log is an empty place soon, and holds nobody up.
-                    let is_own = self.nodes[*giver].replica == claim.log;
+                    let is_own = self.nodes[*source].replica == claim.log;
                     let up_to = if is_own { claim.confirmed } else { claim.given };
                     let lags = held.is_none_or(|held| held.confirmed < up_to);
                     // Of a log without a row left there is nothing to tell: those behind a hole were adopted.
                     // A digest does not name the log of a dead replica in which no live row stands. Counts of that
                     // replica may still be here, adopted into other logs.
                     let holds_nothing = held.is_none_or(|held| {
-                        held.confirmed == 0 || held.rows == 0 || lags && !self.holds_row_of(*taker, held)
+                        held.confirmed == 0 || held.rows == 0 || lags && !self.has_live_row(*target, held)
                     });
                     let excused = held.is_some_and(|held| held.hole.is_some())
-                        || holds_nothing && !(claim.has_places && self.holds_row_of(*giver, claim));
+                        || holds_nothing && !(claim.has_places && self.has_live_row(*source, claim));
                     if lags && !excused && taken.first().is_some_and(|own| own.log != claim.log) {
                         return Err(self.violation(format!(
-                            "n{taker} has {held:?} of the log of which n{giver} has {claim:?}"
+                            "n{target} has {held:?} of the log of which n{source} has {claim:?}"
                         )));
                     }
                 }
@@ -123,15 +123,15 @@ impl World {
     }
 
     /// Whether `giver` would relay a log: its own, or one of which something is left.
-    fn can_give(&self, giver: usize, claim: &Claim) -> bool {
-        let is_own = self.nodes[giver].replica == claim.log;
+    fn can_relay(&self, source: usize, claim: &LogClaim) -> bool {
+        let is_own = self.nodes[source].replica == claim.log;
         claim.given > 0 && (is_own || claim.rows > 0) && !self.is_hostile(&claim.log)
     }
 
     /// Whether a live row of `node` stands in a log up to where it can give that.
-    fn holds_row_of(&self, node: usize, claim: &Claim) -> bool {
+    fn has_live_row(&self, node: usize, claim: &LogClaim) -> bool {
         let counters = self.nodes[node].limiter.counters();
-        let log = self.judge.life(&claim.log).map(|life| &life.log);
+        let log = self.table_checker.history(&claim.log).map(|history| &history.log);
         let mut rows = log.into_iter().flat_map(|log| log.range(..=claim.given));
         rows.any(|(_, rows)| rows.iter().any(|row| counters.find(&row.row).is_some()))
     }
@@ -157,8 +157,8 @@ impl World {
         Ok(())
     }
 
-    fn check_claim(&self, node: usize, claim: &Claim) -> Result<(), Violation> {
-        let Some(life) = self.judge.life(&claim.log) else {
+    fn check_claim(&self, node: usize, claim: &LogClaim) -> Result<(), Violation> {
+        let Some(history) = self.table_checker.history(&claim.log) else {
             return Ok(());
         };
         let at = &self.nodes[node];
@@ -168,21 +168,21 @@ impl World {
         // lost or refused a row, also of a row that has left for a place beyond the claim: a claim that was
         // taken back to a hole may lack such a row, and the count comes with its newest place.
         let faults = self.faults();
-        let is_whole = faults.evicted + faults.refused == 0;
-        let mut promised: BTreeMap<(&RowKey, &ReplicaId), (u64, &Released)> = BTreeMap::new();
-        let places = life
+        let is_lossless = faults.evicted + faults.refused == 0;
+        let mut promised: BTreeMap<(&RowKey, &ReplicaId), (u64, &PublishedRow)> = BTreeMap::new();
+        let entries = history
             .log
             .iter()
             .flat_map(|(at, rows)| rows.iter().map(move |row| (*at, row)));
-        for (version, row) in places.filter(|(at, _)| !is_whole || *at <= claim.confirmed) {
+        for (version, row) in entries.filter(|(at, _)| !is_lossless || *at <= claim.confirmed) {
             promised.insert((&row.row, &row.subject), (version, row));
         }
         promised.retain(|_, (version, _)| *version <= claim.confirmed);
         for (version, released) in promised.into_values() {
-            let Released { subject, row, count } = released;
+            let PublishedRow { subject, row, count } = released;
             let behind_hole = claim.hole.is_some_and(|hole| hole <= version);
             let over = wall.is_some_and(|wall| row.window.end <= wall);
-            if behind_hole || over || *subject == at.replica || self.judge.was_evicted(row) {
+            if behind_hole || over || *subject == at.replica || self.table_checker.was_evicted(row) {
                 continue;
             }
             let held = self.counts(node, row).get(subject).copied().unwrap_or(0);
@@ -200,12 +200,12 @@ impl World {
     /// # Errors
     /// The first thing that is.
     pub fn check_kept(&self) -> Result<(), Violation> {
-        let recent = self.recently_alive(REMEMBERED);
-        let made_up = usize::try_from(self.faults().flooded / flood::ROWS).unwrap_or(0);
+        let recent = self.recently_alive(DEAD_RETENTION);
+        let forged = usize::try_from(self.faults().flooded / flood::ROWS_PER_FRAME).unwrap_or(0);
         for node in self.alive() {
             let kept = self.nodes[node].replication.kept();
             let capacity = self.nodes[node].limiter.counters().capacity() as usize;
-            check_kept(&kept, capacity, recent, made_up)
+            check_memory(&kept, capacity, recent, forged)
                 .map_err(|what| self.violation(format!("n{node} {what}: {kept:?}")))?;
         }
         Ok(())

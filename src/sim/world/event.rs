@@ -6,7 +6,7 @@ use std::sync::Arc;
 use weir_core::replica::ReplicaId;
 use weir_core::{KeyHash, RowKey};
 
-use crate::cluster::bounded_node::News;
+use crate::cluster::bounded_node::MemberUpdates;
 use crate::cluster::flood::Flood;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,19 +20,19 @@ pub(crate) enum Event {
         node: usize,
     },
     /// A turn of the gossip thread of a node with a CPU model.
-    Turn {
+    GossipPoll {
         node: usize,
     },
     /// A request that is decided as soon as its node does that.
-    Knock {
+    Request {
         node: usize,
         rule: usize,
         key: KeyHash,
     },
-    Membership {
+    DetectMembers {
         node: usize,
     },
-    Mend {
+    EndPartition {
         side: Vec<usize>,
         one_way: bool,
     },
@@ -40,19 +40,19 @@ pub(crate) enum Event {
         node: usize,
     },
     /// A round of membership.
-    Round {
+    MembershipRound {
         node: usize,
         generation: u64,
     },
-    News {
+    MemberUpdate {
         to: usize,
-        letter: u64,
+        message_id: u64,
     },
     /// What membership has heard reaches the rest of the node.
-    View {
+    UpdateView {
         node: usize,
     },
-    LeaveOver {
+    LeaveTimeout {
         node: usize,
         generation: u64,
     },
@@ -60,33 +60,33 @@ pub(crate) enum Event {
         node: usize,
         generation: u64,
     },
-    WaitOver {
+    EndWait {
         waiter: u64,
-        is_given_up: bool,
+        is_disconnect: bool,
     },
     /// The exchange that holds these concurrency slots ends.
-    Release {
-        holder: u64,
+    EndExchange {
+        exchange_id: u64,
     },
     Flood {
         node: usize,
         flood: Flood,
         serial: u64,
-        left: u32,
+        frames_left: u32,
     },
 }
 
 impl Event {
     /// The node that has to run for it to happen.
-    pub(super) fn needs(&self) -> Option<usize> {
+    pub(super) fn required_node(&self) -> Option<usize> {
         match self {
             Self::Deliver { to: node, .. }
-            | Self::News { to: node, .. }
+            | Self::MemberUpdate { to: node, .. }
             | Self::Wake { node }
-            | Self::Knock { node, .. }
-            | Self::Membership { node }
-            | Self::View { node }
-            | Self::Round { node, .. } => Some(*node),
+            | Self::Request { node, .. }
+            | Self::DetectMembers { node }
+            | Self::UpdateView { node }
+            | Self::MembershipRound { node, .. } => Some(*node),
             _ => None,
         }
     }
@@ -94,8 +94,8 @@ impl Event {
 
 /// Letters on their way, and what sabotage has to know.
 #[derive(Debug, Default)]
-pub(crate) struct Post {
-    pub(super) letters: BTreeMap<u64, Arc<News>>,
-    pub(super) serial: u64,
+pub(crate) struct Mailbox {
+    pub(super) messages: BTreeMap<u64, Arc<MemberUpdates>>,
+    pub(super) last_id: u64,
     pub(crate) granted: BTreeMap<(ReplicaId, RowKey, usize), u64>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::config::Sabotage;
 use super::event::Event;
-use crate::checks::eviction::{Judge, Touched};
+use crate::checks::eviction::{TableChecker, TouchedRow};
 use crate::checks::oracle::Violation;
 use crate::checks::trace::describe;
 use crate::cluster::node::index_of;
@@ -29,117 +29,117 @@ impl World {
             };
             self.now = self.now.max(at);
             self.handle(event)?;
-            self.serve()?;
+            self.poll_woken()?;
         }
         self.now = self.now.max(until);
         Ok(())
     }
 
     /// Leaves `event` to a node that stands still; gives it back where it may happen now.
-    fn postpone(&mut self, event: Event) -> Option<Event> {
+    fn defer_if_paused(&mut self, event: Event) -> Option<Event> {
         let Some(node) = event
-            .needs()
+            .required_node()
             .filter(|node| self.nodes[*node].paused_until > self.now)
         else {
             return Some(event);
         };
         let until = self.nodes[node].paused_until;
         if matches!(event, Event::Deliver { .. }) {
-            if self.nodes[node].unread >= UNREAD_MAX {
+            if self.nodes[node].unread_datagrams >= UNREAD_MAX {
                 self.faults.lost += 1;
                 return None;
             }
-            self.nodes[node].unread += 1;
+            self.nodes[node].unread_datagrams += 1;
         }
-        self.at(until, event);
+        self.schedule(until, event);
         None
     }
 
     fn handle(&mut self, event: Event) -> Result<(), Violation> {
-        let Some(event) = self.postpone(event) else {
+        let Some(event) = self.defer_if_paused(event) else {
             return Ok(());
         };
         match event {
-            Event::Knock { node, rule, key } => self.answer(node, rule, key)?,
-            Event::Turn { node } => self.take_turn(node),
+            Event::Request { node, rule, key } => self.try_request(node, rule, key)?,
+            Event::GossipPoll { node } => self.poll_gossip(node),
             Event::Deliver { to, from, frame } => {
                 if let Some(cpu) = &mut self.nodes[to].cpu {
                     self.faults.lost += u64::from(!cpu.receive(frame, self.now));
-                    self.request_turn(to);
+                    self.schedule_poll(to);
                     return Ok(());
                 }
-                self.nodes[to].unread = self.nodes[to].unread.saturating_sub(1);
+                self.nodes[to].unread_datagrams = self.nodes[to].unread_datagrams.saturating_sub(1);
                 if self.nodes[to].alive && !self.nodes[to].is_hostile {
                     let now = self.nodes[to].now(self.now);
                     let outcome = self.nodes[to].replication.handle_datagram(&frame, now);
-                    self.note(|| format!("n{to} <- n{from} {} {outcome:?}", describe(&frame)));
-                    self.watch.observe(to, &self.nodes[to], self.now);
+                    self.add_trace(|| format!("n{to} <- n{from} {} {outcome:?}", describe(&frame)));
+                    self.propagation.observe(to, &self.nodes[to], self.now);
                     if self.config.judge && self.config.bounded.is_some() {
                         self.check_transferred(to, &frame)?;
                     }
                     let touched = if self.config.judge && self.config.bounded.is_none() {
-                        Judge::rows_of(&frame)
+                        TableChecker::touched_rows(&frame)
                     } else {
                         Vec::new()
                     };
-                    self.settle(to, &touched)?;
+                    self.flush_and_check(to, &touched)?;
                 }
             }
             Event::Wake { node } => {
                 // A superseded wake-up keeps the planned one. Otherwise it would plan a duplicate, and so would that.
                 self.nodes[node].wake_at.take_if(|planned| *planned <= self.now);
-                if self.is_alive(node) && !self.request_turn(node) {
+                if self.is_alive(node) && !self.schedule_poll(node) {
                     let now = self.nodes[node].now(self.now);
                     self.nodes[node].replication.handle_timeout(now);
-                    self.settle(node, &[])?;
+                    self.flush_and_check(node, &[])?;
                 }
             }
-            Event::Membership { node } => match self.resumes_at(node) {
-                Some(at) => self.at(at, Event::Membership { node }),
+            Event::DetectMembers { node } => match self.resumes_at(node) {
+                Some(at) => self.schedule(at, Event::DetectMembers { node }),
                 None => self.update_membership(node),
             },
-            Event::Mend { side, one_way } => {
-                self.cut(&side, one_way, false);
+            Event::EndPartition { side, one_way } => {
+                self.set_partition(&side, one_way, false);
                 self.membership_changed();
             }
             Event::Left { node } => {
                 self.nodes[node].alive = false;
-                self.stopped.push(self.now);
+                self.stop_times.push(self.now);
                 self.membership_changed();
             }
             Event::Flood {
                 node,
                 flood,
                 serial,
-                left,
-            } => self.flood(node, flood, serial, left),
-            Event::Round { node, generation } => self.round(node, generation),
-            Event::News { to, letter } => self.receive(to, letter),
-            Event::View { node } => {
-                self.look_around(node);
-                self.drain(node);
+                frames_left: left,
+            } => self.send_flood_frame(node, flood, serial, left),
+            Event::MembershipRound { node, generation } => self.run_round(node, generation),
+            Event::MemberUpdate { to, message_id } => self.receive_updates(to, message_id),
+            Event::UpdateView { node } => {
+                self.update_view(node);
+                self.flush(node);
             }
-            Event::LeaveOver { node, generation } => self.leave_over(node, generation),
+            Event::LeaveTimeout { node, generation } => self.time_out_leave(node, generation),
             Event::Departed { node, generation } => {
                 let at = &self.nodes[node];
                 if at.alive && at.replica.generation.0 == generation {
                     self.nodes[node].alive = false;
-                    self.stopped.push(self.now);
+                    self.stop_times.push(self.now);
                     self.membership_changed();
                 }
             }
-            Event::Release { holder } => self.release_slots(holder)?,
-            Event::WaitOver { waiter, is_given_up } => self.wait_over(waiter, is_given_up)?,
+            Event::EndExchange { exchange_id } => self.end_exchange(exchange_id)?,
+            Event::EndWait { waiter, is_disconnect: is_given_up } => self.end_wait(waiter, is_given_up)?,
         }
         Ok(())
     }
 
-    pub(crate) fn settle(&mut self, node: usize, touched: &[Touched]) -> Result<(), Violation> {
-        self.drain(node);
+    pub(crate) fn flush_and_check(&mut self, node: usize, touched: &[TouchedRow]) -> Result<(), Violation> {
+        self.flush(node);
         if self.config.judge && self.config.bounded.is_none() {
             let outcome = self
-                .judge
-                .after(&self.nodes[node], &self.oracle, touched, self.now);
+                .table_checker
+                .check_event(&self.nodes[node], &self.oracle, touched, self.now);
             outcome.map_err(|what| self.violation(what))?;
         }
         Ok(())
@@ -152,22 +152,22 @@ impl World {
         let bytes = frame.len() + 45;
         for at in self.network.send(from, to, bytes, self.now, &mut self.rng) {
             let frame = frame.to_vec();
-            self.at(at, Event::Deliver { to, from, frame });
+            self.schedule(at, Event::Deliver { to, from, frame });
         }
     }
 
     /// Sends what a node has to send, and plans its next wake-up.
-    pub(crate) fn drain(&mut self, node: usize) {
-        if self.request_turn(node) {
+    pub(crate) fn flush(&mut self, node: usize) {
+        if self.schedule_poll(node) {
             return;
         }
         let at = &mut self.nodes[node];
         let now = at.now(self.now);
-        let notices = at.replication.handle_turn(at.unread == 0, now);
+        let notices = at.replication.handle_turn(at.unread_datagrams == 0, now);
         if !notices.is_empty() {
-            self.note(|| format!("n{node} {notices:?}"));
+            self.add_trace(|| format!("n{node} {notices:?}"));
         }
-        self.turn_escrow(node);
+        self.poll_escrow(node);
         self.transmit_all(node);
     }
 
@@ -175,21 +175,21 @@ impl World {
     pub(crate) fn transmit_all(&mut self, node: usize) {
         while let Some(transmit) = self.nodes[node].replication.poll_transmit() {
             if self.config.judge && self.config.bounded.is_none() {
-                self.judge.sent(&self.nodes[node].replica, &transmit.payload);
+                self.table_checker.record_sent(&self.nodes[node].replica, &transmit.payload);
             }
             for to in transmit.to.iter().filter_map(|to| index_of(*to)) {
                 if self.sabotage() == Some(Sabotage::Undeducted) {
-                    self.undeduct(node, &transmit.payload, to);
+                    self.refund_grants(node, &transmit.payload, to);
                 }
                 self.transmit(node, to, &transmit.payload);
             }
         }
         let wake = self.nodes[node].replication.poll_timeout();
         let escrow = self.nodes[node]
-            .steward
+            .bounded
             .as_ref()
             .and_then(|s| s.escrow.poll_timeout());
-        let escrow = escrow.and_then(|at| self.nodes[node].when_shown(at, self.now));
+        let escrow = escrow.and_then(|at| self.nodes[node].virtual_time_of_wall(at, self.now));
         // A node that asks to be woken at once still yields to the events of this instant.
         let wake = self.nodes[node]
             .virtual_time(wake)
@@ -197,7 +197,7 @@ impl World {
             .max(self.now + Duration::from_micros(10));
         if self.nodes[node].wake_at.is_none_or(|planned| wake < planned) {
             self.nodes[node].wake_at = Some(wake);
-            self.at(wake, Event::Wake { node });
+            self.schedule(wake, Event::Wake { node });
         }
     }
 }

@@ -7,7 +7,7 @@ use super::event::Event;
 use super::state::World;
 use crate::checks::oracle::Violation;
 use crate::requests::request::Exchange;
-use crate::requests::slots::Held;
+use crate::requests::slots::ActiveExchange;
 
 impl World {
     /// Records the final decision of a request, and keeps its slots and holds for as long as its exchange lasts.
@@ -20,7 +20,7 @@ impl World {
     ) {
         let mut reservation = None;
         if let Some(id) = exchange.id {
-            self.waits.answers.push((id, self.now, decision.clone()));
+            self.waits.decisions.push((id, self.now, decision.clone()));
             let is_held = |charge: &Charge| self.rule(charge.rule).options.hits.is_known_later();
             let held: Vec<_> = charges.iter().copied().filter(is_held).collect();
             if !held.is_empty() && decision.outcome == Outcome::Admitted {
@@ -34,40 +34,40 @@ impl World {
         else {
             return;
         };
-        let slots = &mut self.waits.slots;
+        let slots = &mut self.waits.exchanges;
         let in_flight = slots.in_flight.entry(charge.key).or_default();
         *in_flight += 1;
-        slots.peak = slots.peak.max(*in_flight);
-        slots.serial += 1;
-        let held = Held {
+        slots.in_flight_peak = slots.in_flight_peak.max(*in_flight);
+        slots.last_id += 1;
+        let held = ActiveExchange {
             node,
             client: charge.key,
             permit,
             reservation,
             cost: exchange.cost,
         };
-        let holder = slots.serial;
-        slots.held.insert(holder, held);
-        self.after(exchange.lasts, Event::Release { holder });
+        let exchange_id = slots.last_id;
+        slots.by_id.insert(exchange_id, held);
+        self.schedule_in(exchange.duration, Event::EndExchange { exchange_id });
     }
 
-    pub(crate) fn release_slots(&mut self, holder: u64) -> Result<(), Violation> {
-        let Some(mut held) = self.waits.slots.held.remove(&holder) else {
+    pub(crate) fn end_exchange(&mut self, exchange_id: u64) -> Result<(), Violation> {
+        let Some(mut held) = self.waits.exchanges.by_id.remove(&exchange_id) else {
             return Ok(());
         };
         if let Some(at) = self.resumes_at(held.node) {
-            self.waits.slots.held.insert(holder, held);
-            self.at(at, Event::Release { holder });
+            self.waits.exchanges.by_id.insert(exchange_id, held);
+            self.schedule(at, Event::EndExchange { exchange_id });
             return Ok(());
         }
-        let in_flight = self.waits.slots.in_flight.entry(held.client);
+        let in_flight = self.waits.exchanges.in_flight.entry(held.client);
         in_flight.and_modify(|count| *count -= 1);
         let limiter = &self.nodes[held.node].limiter;
         let due = held
             .reservation
             .map(|reservation| limiter.settle(reservation, &mut [], |_, _| held.cost));
         if held.permit.release() || due.is_some_and(|due| due.is_due()) {
-            self.announce(held.node, &[])
+            self.wake_gossip(held.node, &[])
         } else {
             Ok(())
         }

@@ -15,19 +15,19 @@ use crate::world::state::World;
 impl World {
     /// Makes a fault happen now; one that cannot (a dead node cannot crash) does not count as happened.
     pub fn inject(&mut self, fault: &Fault) {
-        self.note(|| format!("fault {fault:?}"));
+        self.add_trace(|| format!("fault {fault:?}"));
         match fault {
             Fault::Crash { node } if self.is_alive(*node) => {
                 self.nodes[*node].alive = false;
                 self.waits.abandon(*node);
-                self.stopped.push(self.now);
+                self.stop_times.push(self.now);
                 self.faults.crashes += 1;
                 self.membership_changed();
             }
             Fault::Restart { node }
                 if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start() =>
             {
-                self.start_again(*node, &[]);
+                self.restart(*node, &[]);
                 self.faults.restarts += 1;
                 self.membership_changed();
             }
@@ -35,7 +35,7 @@ impl World {
                 if *node < self.nodes.len() && !self.nodes[*node].alive && self.may_start() =>
             {
                 let snapshot = self.nodes[*node].snapshot(self.now);
-                self.start_again(*node, &snapshot);
+                self.restart(*node, &snapshot);
                 self.faults.restarts += 1;
                 self.membership_changed();
             }
@@ -47,15 +47,15 @@ impl World {
             Fault::Leave { node } if self.is_alive(*node) && self.config.bounded.is_some() => {
                 if self.serving().contains(node) {
                     self.faults.leaves += 1;
-                    self.leave_in_order(*node);
+                    self.leave_gracefully(*node);
                 }
             }
             Fault::Leave { node } if self.is_alive(*node) => {
                 let now = self.nodes[*node].now(self.now);
                 self.nodes[*node].replication.handle_leave(now);
                 self.faults.leaves += 1;
-                self.after(Duration::from_millis(500), Event::Left { node: *node });
-                self.drain(*node);
+                self.schedule_in(Duration::from_millis(500), Event::Left { node: *node });
+                self.flush(*node);
             }
             Fault::Pause { node, lasts } if self.is_alive(*node) => {
                 self.nodes[*node].paused_until = self.now + *lasts;
@@ -64,30 +64,30 @@ impl World {
             Fault::SetClock { node, by_ms } if self.is_alive(*node) => {
                 self.nodes[*node].clock.skew_ms += *by_ms;
                 self.faults.clocks_set += 1;
-                self.drain(*node);
+                self.flush(*node);
             }
             Fault::Flood { flood, frames } => {
                 self.start_new();
                 let node = self.nodes.len() - 1;
                 self.nodes[node].is_hostile = true;
-                self.judge.distrust(&self.nodes[node].replica);
+                self.table_checker.mark_hostile(&self.nodes[node].replica);
                 self.faults.floods += 1;
                 self.membership_changed();
                 let first = Event::Flood {
                     node,
                     flood: *flood,
                     serial: 0,
-                    left: *frames,
+                    frames_left: *frames,
                 };
                 // Everybody has heard of it by then: the frames of strangers are adopted as those of the dead.
-                self.after(self.config.detection.1, first);
+                self.schedule_in(self.config.detection.1, first);
             }
             Fault::Partition { side, one_way, lasts } => {
-                self.cut(side, *one_way, true);
+                self.set_partition(side, *one_way, true);
                 self.faults.partitions += 1;
-                self.after(
+                self.schedule_in(
                     *lasts,
-                    Event::Mend {
+                    Event::EndPartition {
                         side: side.clone(),
                         one_way: *one_way,
                     },
@@ -110,11 +110,11 @@ impl World {
     }
 
     /// One frame of a flood to everybody, and the next after it.
-    pub(super) fn flood(&mut self, node: usize, flood: Flood, serial: u64, left: u32) {
+    pub(super) fn send_flood_frame(&mut self, node: usize, flood: Flood, serial: u64, left: u32) {
         let at = &self.nodes[node];
         let wall = at.now(self.now).wall;
         let frame = flood.frame(&at.replica, &self.config.rules[0], wall, serial, &mut self.rng);
-        self.faults.flooded += flood::ROWS;
+        self.faults.flooded += flood::ROWS_PER_FRAME;
         for to in self.alive() {
             self.transmit(node, to, &frame);
         }
@@ -123,31 +123,31 @@ impl World {
                 node,
                 flood,
                 serial: serial + 1,
-                left: left - 1,
+                frames_left: left - 1,
             };
-            self.after(flood::PACE, next);
+            self.schedule_in(flood::FRAME_INTERVAL, next);
         }
     }
 
-    fn start_again(&mut self, index: usize, snapshot: &[DeltaRow]) {
-        let (evicted, refused) = self.nodes[index].refusals();
+    fn restart(&mut self, index: usize, snapshot: &[DeltaRow]) {
+        let (evicted, rejected) = self.nodes[index].evicted_and_rejected();
         self.faults.evicted += evicted;
-        self.faults.refused += refused;
+        self.faults.refused += rejected;
         let clock = self.nodes[index].clock;
         let mut node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
         let now = node.now(self.now);
         self.faults.restored += node.replication.restore(snapshot, now) as u64;
         self.nodes[index] = node;
-        self.nodes[index].be_patient(self.confirmation_patience);
-        self.begin_rounds(index);
-        self.drain(index);
+        self.nodes[index].set_lease_wait(self.lease_wait);
+        self.start_rounds(index);
+        self.flush(index);
     }
 
-    pub(super) fn cut(&mut self, side: &[usize], one_way: bool, is_cut: bool) {
+    pub(super) fn set_partition(&mut self, side: &[usize], one_way: bool, is_cut: bool) {
         // Nodes that join later are outside; indices are planned ahead so that mending matches cutting.
-        const PLANNED: usize = 64;
+        const NODES_MAX: usize = 64;
         for inside in side {
-            for outside in (0..PLANNED).filter(|node| !side.contains(node)) {
+            for outside in (0..NODES_MAX).filter(|node| !side.contains(node)) {
                 self.network.cut(*inside, outside, is_cut);
                 if !one_way {
                     self.network.cut(outside, *inside, is_cut);

@@ -12,7 +12,7 @@ use crate::checks::oracle::Violation;
 use crate::cluster::fault::Fault;
 
 /// A leaver waits so long for acknowledgements and its heir.
-const LEAVES_WITHIN: Duration = Duration::from_secs(3);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl World {
     /// The operator gives `node` up at another that lives. Only what has stopped may be forgotten.
@@ -25,11 +25,11 @@ impl World {
         if self.nodes[node].alive {
             return false;
         }
-        let Some(steward) = &mut self.nodes[other].steward else {
+        let Some(state) = &mut self.nodes[other].bounded else {
             return false;
         };
-        let is_forgotten = steward.escrow.forget(&id, now).is_ok();
-        self.drain(other);
+        let is_forgotten = state.escrow.forget(&id, now).is_ok();
+        self.flush(other);
         is_forgotten
     }
 
@@ -40,56 +40,56 @@ impl World {
         };
         let now = self.nodes[at].now(self.now).wall;
         let nodes: BTreeSet<_> = self.nodes.iter().map(|node| node.replica.node.clone()).collect();
-        if let Some(steward) = &mut self.nodes[at].steward {
+        if let Some(state) = &mut self.nodes[at].bounded {
             for node in nodes {
                 // Those that live in their only life are refused, which is right.
-                let _ = steward.escrow.forget(&node, now);
+                let _ = state.escrow.forget(&node, now);
             }
         }
-        self.settle(at, &[])
+        self.flush_and_check(at, &[])
     }
 
     /// The operator switches the mode of the cluster at `node`, which changes nothing where it was set to that. What is
     /// only configured at `node` may differ elsewhere.
-    pub(crate) fn switch(&mut self, node: usize, mode: SyncMode) -> bool {
+    pub(crate) fn switch_mode(&mut self, node: usize, mode: SyncMode) -> bool {
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
-        let Some(steward) = at
-            .steward
+        let Some(state) = at
+            .bounded
             .as_mut()
             .filter(|s| s.mode().mode != mode || s.mode().version == 0)
         else {
             return false;
         };
-        steward.set_mode(mode, &at.limiter, now);
+        state.set_mode(mode, &at.limiter, now);
         at.replication.handle_local_change(now);
         if mode == SyncMode::Bounded {
             // Newcomers are those that start after the operator has said so.
             self.switched_at = self.now;
-            self.promise.switched_to_bounded(steward.mode().from);
+            self.limit_checker.switched_to_bounded(state.mode().from);
         } else {
-            self.promise.switched_away(now.wall);
+            self.limit_checker.switched_away(now.wall);
         }
         if self.rng.random_bool(0.5) {
-            self.file_mode = mode;
+            self.configured_mode = mode;
         }
-        self.tell_everybody(node);
-        self.look_around(node);
-        self.drain(node);
+        self.broadcast_state(node);
+        self.update_view(node);
+        self.flush(node);
         true
     }
 
-    pub(crate) fn leave_in_order(&mut self, node: usize) {
+    pub(crate) fn leave_gracefully(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         self.waits.abandon(node);
         let at = &mut self.nodes[node];
         let generation = at.replica.generation.0;
-        if let Some(steward) = at.steward.as_mut() {
-            steward.leave(&mut at.replication, now);
+        if let Some(state) = at.bounded.as_mut() {
+            state.leave(&mut at.replication, now);
         }
-        self.after(LEAVES_WITHIN, Event::LeaveOver { node, generation });
-        self.tell_everybody(node);
-        self.drain(node);
+        self.schedule_in(LEAVE_TIMEOUT, Event::LeaveTimeout { node, generation });
+        self.broadcast_state(node);
+        self.flush(node);
     }
 
     /// Whether another life of `node`, or a new node, would make too many that know of no active group: those
@@ -100,8 +100,8 @@ impl World {
             return true;
         };
         let aware = |node: &usize| {
-            let steward = self.nodes[*node].steward.as_ref();
-            steward.is_some_and(|steward| steward.escrow.status().members.iter().any(|member| member.active))
+            let state = self.nodes[*node].bounded.as_ref();
+            state.is_some_and(|state| state.escrow.status().members.iter().any(|member| member.active))
         };
         let alive = self.alive();
         let unaware = alive.iter().filter(|node| !aware(node)).count();
@@ -115,7 +115,7 @@ impl World {
             }
             Fault::Switch { mode } => {
                 if let Some(node) = self.serving().first().copied() {
-                    self.faults.switches += u64::from(self.switch(node, *mode));
+                    self.faults.switches += u64::from(self.switch_mode(node, *mode));
                 }
             }
             _ => {}

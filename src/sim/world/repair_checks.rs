@@ -6,10 +6,10 @@ use super::state::World;
 use crate::checks::oracle::Violation;
 
 /// Repairs are over when none was sent for so long: five rounds of digests.
-const QUIET: Duration = Duration::from_millis(500);
+const QUIET_PERIOD: Duration = Duration::from_millis(500);
 
 /// They must be over within this. Where clocks differ, some nodes forget the rows of ended windows before others do.
-const ENDS_WITHIN: Duration = Duration::from_secs(6);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl World {
     /// Runs until no node repairs another any more, and every one of them has caught up.
@@ -17,18 +17,18 @@ impl World {
     /// # Errors
     /// Repairs go on, or somebody still waits for counts.
     pub(crate) fn check_repairs_end(&mut self) -> Result<(), Violation> {
-        let deadline = self.now + ENDS_WITHIN;
+        let deadline = self.now + REPAIR_TIMEOUT;
         let (mut sent, mut quiet_from) = (self.repairs_sent(), self.now);
-        while self.now < quiet_from + QUIET || self.learner().is_some() {
+        while self.now < quiet_from + QUIET_PERIOD || self.lagging_node().is_some() {
             self.run_until(self.now + Duration::from_millis(50))?;
             let sent_by_now = self.repairs_sent();
             if sent_by_now != sent {
                 (sent, quiet_from) = (sent_by_now, self.now);
             }
             if self.now > deadline {
-                let learner = self.learner();
+                let lagging = self.lagging_node();
                 let what =
-                    format!("{sent} frames of repairs, and no end; {learner:?} still waits for counts");
+                    format!("{sent} frames of repairs, and no end; {lagging:?} still waits for counts");
                 return Err(self.violation(what));
             }
         }
@@ -36,9 +36,9 @@ impl World {
     }
 
     /// A node that has not caught up.
-    fn learner(&self) -> Option<usize> {
-        let learns = |node: &usize| !self.replication(*node).is_caught_up();
-        self.alive().into_iter().find(learns)
+    fn lagging_node(&self) -> Option<usize> {
+        let is_behind = |node: &usize| !self.replication(*node).is_caught_up();
+        self.alive().into_iter().find(is_behind)
     }
 
     fn repairs_sent(&self) -> u64 {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use weir_core::UnixMillis;
-use weir_core::bounded::{EstateRecord, RosterRecord};
+use weir_core::bounded::{HandoffRecord, RosterRecord};
 use weir_core::gossip::codec::{Body, TransferKind, decode};
 
 use super::config::Sabotage;
 use super::state::World;
-use crate::cluster::bounded_node::Heard;
+use crate::cluster::bounded_node::MemberState;
 
 impl World {
     pub(crate) fn sabotage(&self) -> Option<Sabotage> {
@@ -16,7 +16,7 @@ impl World {
     }
 
     /// A giver that takes back what it grants.
-    pub(crate) fn undeduct(&mut self, node: usize, frame: &[u8], to: usize) {
+    pub(crate) fn refund_grants(&mut self, node: usize, frame: &[u8], to: usize) {
         let Ok(Body::Transfers(transfers)) = decode(frame).map(|frame| frame.body) else {
             return;
         };
@@ -25,7 +25,7 @@ impl World {
                 continue;
             };
             let me = self.nodes[node].replica.clone();
-            let known = self.post.granted.entry((me, transfer.key, to)).or_default();
+            let known = self.mailbox.granted.entry((me, transfer.key, to)).or_default();
             let more = answer.granted.saturating_sub(*known);
             *known += more;
             let counters = self.nodes[node].limiter.counters();
@@ -39,13 +39,13 @@ impl World {
 }
 
 /// What a saboteur makes of a record.
-pub(crate) fn forge(heard: &mut Heard, sabotage: Sabotage) {
+pub(crate) fn corrupt_state(member: &mut MemberState, sabotage: Sabotage) {
     let forged_roster = |change: fn(&mut RosterRecord), record: &RosterRecord| {
         let mut record = record.clone();
         change(&mut record);
         Arc::new(record)
     };
-    let attributes = &mut heard.attributes;
+    let attributes = &mut member.attributes;
     match sabotage {
         Sabotage::Undeducted => {}
         Sabotage::Undated => {
@@ -72,9 +72,9 @@ pub(crate) fn forge(heard: &mut Heard, sabotage: Sabotage) {
         }
         Sabotage::Incomplete => {
             attributes.estate = attributes.estate.as_deref().map(|record| {
-                let mut record: EstateRecord = record.clone();
-                let bequests = record.will.iter_mut().flat_map(|will| &mut will.estate);
-                bequests.for_each(|bequest| bequest.final_version = 0);
+                let mut record: HandoffRecord = record.clone();
+                let transfers = record.will.iter_mut().flat_map(|will| &mut will.estate);
+                transfers.for_each(|transfer| transfer.final_version = 0);
                 Arc::new(record)
             });
         }

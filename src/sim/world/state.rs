@@ -11,15 +11,15 @@ use weir_core::gossip::Replication;
 use weir_core::{Hits, KeyHash, RowKey, Rule, SyncMode};
 
 use super::config::WorldConfig;
-use super::event::{Event, Post};
-use crate::checks::bounded_limit::Promise;
-use crate::checks::eviction::{Judge, Touched};
+use super::event::{Event, Mailbox};
+use crate::checks::bounded_limit::LimitChecker;
+use crate::checks::eviction::{TableChecker, TouchedRow};
 use crate::checks::oracle::{Oracle, Violation};
-use crate::checks::propagation::Watch;
+use crate::checks::propagation::PropagationTracker;
 use crate::cluster::fault::FaultReport;
 use crate::cluster::network::Network;
-use crate::cluster::node::{Clock, Node, NodeConfig, address};
-use crate::requests::waiting::Waits;
+use crate::cluster::node::{ClockError, Node, NodeConfig, address};
+use crate::requests::waiting::RequestTracker;
 
 /// Lines of trace kept for a failure.
 const TRACE_MAX: usize = 4_000;
@@ -29,27 +29,27 @@ pub struct World {
     pub(crate) config: WorldConfig,
     pub(crate) rng: SmallRng,
     pub(crate) now: Duration,
-    serial: u64,
+    last_event_id: u64,
     pub(super) events: BinaryHeap<Reverse<(Duration, u64, Event)>>,
     pub(crate) nodes: Vec<Node>,
     pub(crate) network: Network,
     pub(crate) faults: FaultReport,
     /// When nodes stopped.
-    pub(super) stopped: Vec<Duration>,
+    pub(super) stop_times: Vec<Duration>,
     trace: VecDeque<String>,
     /// What was truly admitted.
     pub oracle: Oracle,
-    pub(crate) judge: Judge,
-    pub(super) watch: Watch,
-    pub(crate) promise: Promise,
-    pub(crate) waits: Waits,
-    pub(crate) post: Post,
+    pub(crate) table_checker: TableChecker,
+    pub(super) propagation: PropagationTracker,
+    pub(crate) limit_checker: LimitChecker,
+    pub(crate) waits: RequestTracker,
+    pub(crate) mailbox: Mailbox,
     /// When the operator last switched to bounded mode.
     pub(crate) switched_at: Duration,
     /// The mode that configurations have by now.
-    pub(crate) file_mode: SyncMode,
+    pub(crate) configured_mode: SyncMode,
     /// The longest that requests wait for a lease.
-    pub(crate) confirmation_patience: Duration,
+    pub(crate) lease_wait: Duration,
 }
 
 impl World {
@@ -60,21 +60,21 @@ impl World {
             rng: SmallRng::seed_from_u64(seed),
             network: Network::new(config.link, config.mtu),
             now: Duration::ZERO,
-            serial: 0,
+            last_event_id: 0,
             events: BinaryHeap::new(),
             nodes: Vec::new(),
             faults: FaultReport::default(),
-            stopped: Vec::new(),
+            stop_times: Vec::new(),
             trace: VecDeque::new(),
             oracle: Oracle::default(),
-            judge: Judge::default(),
-            watch: Watch::default(),
-            promise: Promise::default(),
-            waits: Waits::default(),
-            post: Post::default(),
+            table_checker: TableChecker::default(),
+            propagation: PropagationTracker::default(),
+            limit_checker: LimitChecker::default(),
+            waits: RequestTracker::default(),
+            mailbox: Mailbox::default(),
             switched_at: Duration::MAX,
-            file_mode: config.mode,
-            confirmation_patience: Duration::ZERO,
+            configured_mode: config.mode,
+            lease_wait: Duration::ZERO,
             config,
         };
         for _ in 0..world.config.nodes {
@@ -87,10 +87,10 @@ impl World {
     }
 
     /// Enables burst protection: requests of [`World::arrive`] wait up to `patience` for a lease.
-    pub fn set_confirmation_patience(&mut self, patience: Duration) {
-        self.confirmation_patience = patience;
+    pub fn set_confirmation_patience(&mut self, wait: Duration) {
+        self.lease_wait = wait;
         for node in &mut self.nodes {
-            node.be_patient(patience);
+            node.set_lease_wait(wait);
         }
     }
 
@@ -111,7 +111,7 @@ impl World {
     /// Nodes that are up, or were within `since`.
     pub(crate) fn recently_alive(&self, since: Duration) -> usize {
         let up = self.nodes.iter().filter(|node| node.alive).count();
-        let just_gone = self.stopped.iter().filter(|at| **at + since > self.now).count();
+        let just_gone = self.stop_times.iter().filter(|at| **at + since > self.now).count();
         up + just_gone
     }
 
@@ -131,7 +131,7 @@ impl World {
     #[must_use]
     pub fn faults(&self) -> FaultReport {
         let traffic = self.network.traffic;
-        let (evicted, refused) = self.nodes.iter().map(Node::refusals).fold(
+        let (evicted, refused) = self.nodes.iter().map(Node::evicted_and_rejected).fold(
             (self.faults.evicted, self.faults.refused),
             |(evicted, refused), of| (evicted + of.0, refused + of.1),
         );
@@ -170,19 +170,19 @@ impl World {
     /// Follows what `node` has counted of `row` so far until every live node has heard of it. A sample:
     /// while enough others are followed, nothing happens.
     pub fn follow(&mut self, node: usize, row: RowKey) {
-        self.watch.follow(&self.nodes, node, row, self.now);
+        self.propagation.track(&self.nodes, node, row, self.now);
     }
 
     /// Whether something that [`World::follow`] follows has not reached everybody.
     #[must_use]
     pub fn is_following(&self) -> bool {
-        self.watch.is_waiting()
+        self.propagation.has_pending()
     }
 
     /// How long what was followed took to reach everybody; what has not counts with its age.
     #[must_use]
     pub fn convergence_times(&self) -> Vec<Duration> {
-        self.watch.times(self.now)
+        self.propagation.all_latencies(self.now)
     }
 
     /// The last lines of the trace.
@@ -215,7 +215,7 @@ impl World {
                 window: state.window,
                 key: at.limiter.counters().present_key(id, state.window, key),
             };
-            touched.push(Touched { row, claimed: None });
+            touched.push(TouchedRow { row, claimed: None });
         }
         if decision.outcome == Outcome::Admitted {
             for touched in &touched {
@@ -223,7 +223,7 @@ impl World {
             }
         }
         let due = decision.due.is_due();
-        self.note(|| {
+        self.add_trace(|| {
             format!(
                 "n{node} {:?} key {:x} due {due}",
                 decision.outcome,
@@ -234,17 +234,17 @@ impl World {
             let now = self.nodes[node].now(self.now);
             self.nodes[node].replication.handle_local_change(now);
         }
-        self.settle(node, &touched)?;
+        self.flush_and_check(node, &touched)?;
         Ok(decision)
     }
 
     /// A client asks `node` now, and is answered as soon as that node decides: not while it stands still, nor before it has
     /// heard of its peers again.
     pub fn knock(&mut self, node: usize, rule: usize, key: KeyHash) {
-        self.at(self.now, Event::Knock { node, rule, key });
+        self.schedule(self.now, Event::Request { node, rule, key });
     }
 
-    pub(super) fn answer(&mut self, node: usize, rule: usize, key: KeyHash) -> Result<(), Violation> {
+    pub(super) fn try_request(&mut self, node: usize, rule: usize, key: KeyHash) -> Result<(), Violation> {
         if !self.is_alive(node) {
             return Ok(());
         }
@@ -253,8 +253,8 @@ impl World {
             return self.request(node, rule, key, Hits::ONE).map(|_| ());
         }
         self.nodes[node].replication.handle_local_change(now);
-        self.drain(node);
-        self.after(Duration::from_millis(1), Event::Knock { node, rule, key });
+        self.flush(node);
+        self.schedule_in(Duration::from_millis(1), Event::Request { node, rule, key });
         Ok(())
     }
 
@@ -273,11 +273,11 @@ impl World {
                 .id(state.period)
                 .resets_of(key, state.window);
             self.oracle.count(row, &at.replica, 1);
-            touched.push(Touched { row, claimed: None });
+            touched.push(TouchedRow { row, claimed: None });
         }
-        self.note(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
+        self.add_trace(|| format!("n{node} resets key {:x}", key.0 & 0xffff));
         self.nodes[node].replication.handle_local_change(now);
-        self.settle(node, &touched)
+        self.flush_and_check(node, &touched)
     }
 
     /// Every node receives `frame` now, of which the judge is not told: it is no lie to be caught.
@@ -286,8 +286,8 @@ impl World {
         for node in self.alive() {
             let now = self.nodes[node].now(self.now);
             let outcome = self.nodes[node].replication.handle_datagram(frame, now);
-            self.note(|| format!("n{node} <- replay {outcome:?}"));
-            self.drain(node);
+            self.add_trace(|| format!("n{node} <- replay {outcome:?}"));
+            self.flush(node);
         }
     }
 
@@ -308,27 +308,27 @@ impl World {
     pub(super) fn node_config(&self) -> NodeConfig {
         NodeConfig {
             rules: self.config.rules.clone(),
-            mode: self.file_mode,
+            mode: self.configured_mode,
             roster: self.config.bounded.as_ref().map(|bounded| bounded.roster.clone()),
             significance: self.config.significance,
             max_keys: self.config.max_keys,
             replication: self.config.replication.clone(),
-            starts_at: self.config.starts_at,
+            wall_start: self.config.starts_at,
         }
     }
 
     pub(super) fn start_new(&mut self) {
         let (skew, drift) = (i64::from(self.config.skew_ms), i64::from(self.config.drift_ppm));
-        let clock = Clock {
+        let clock = ClockError {
             skew_ms: self.rng.random_range(-skew..=skew),
             drift_ppm: self.rng.random_range(-drift..=drift),
         };
         let index = self.nodes.len();
         let node = Node::start(index, &self.node_config(), clock, self.rng.random(), self.now);
         self.nodes.push(node);
-        self.nodes[index].be_patient(self.confirmation_patience);
-        self.begin_rounds(index);
-        self.drain(index);
+        self.nodes[index].set_lease_wait(self.lease_wait);
+        self.start_rounds(index);
+        self.flush(index);
     }
 
     /// Everybody hears of a change, each after its own delay.
@@ -336,7 +336,7 @@ impl World {
         let (least, most) = self.config.detection;
         for node in self.alive() {
             let delay = self.rng.random_range(least..=most);
-            self.after(delay, Event::Membership { node });
+            self.schedule_in(delay, Event::DetectMembers { node });
         }
     }
 
@@ -351,30 +351,30 @@ impl World {
             .filter(|peer| *peer != node && !self.network.is_cut(*peer, node))
             .collect();
         if self.config.bounded.is_some() {
-            self.note(|| format!("n{node} sees {live:?}"));
-            self.notice(node, &live);
-            self.look_around(node);
-            return self.drain(node);
+            self.add_trace(|| format!("n{node} sees {live:?}"));
+            self.set_live_peers(node, &live);
+            self.update_view(node);
+            return self.flush(node);
         }
         let live: Vec<_> = live
             .into_iter()
             .map(|peer| (self.nodes[peer].replica.clone(), address(peer)))
             .collect();
-        self.note(|| format!("n{node} sees {live:?}"));
+        self.add_trace(|| format!("n{node} sees {live:?}"));
         let now = self.nodes[node].now(self.now);
         let at = &mut self.nodes[node];
         at.replication.handle_membership(&live, now);
         at.limiter.set_replicas(at.replication.replicas());
-        self.drain(node);
+        self.flush(node);
     }
 
-    pub(crate) fn after(&mut self, delay: Duration, event: Event) {
-        self.at(self.now + delay, event);
+    pub(crate) fn schedule_in(&mut self, delay: Duration, event: Event) {
+        self.schedule(self.now + delay, event);
     }
 
-    pub(crate) fn at(&mut self, at: Duration, event: Event) {
-        self.serial += 1;
-        self.events.push(Reverse((at, self.serial, event)));
+    pub(crate) fn schedule(&mut self, at: Duration, event: Event) {
+        self.last_event_id += 1;
+        self.events.push(Reverse((at, self.last_event_id, event)));
     }
 
     /// Removes and returns the trace.
@@ -383,7 +383,7 @@ impl World {
         self.trace.drain(..)
     }
 
-    pub(crate) fn note(&mut self, line: impl FnOnce() -> String) {
+    pub(crate) fn add_trace(&mut self, line: impl FnOnce() -> String) {
         if self.config.trace {
             if self.trace.len() == TRACE_MAX {
                 self.trace.pop_front();

@@ -24,7 +24,7 @@ impl World {
         let granted = granted.filter(|(by, _)| *by == at.replica).map(|(_, hits)| hits);
         let granted: u64 = granted.sum();
         let consumed = admitted + granted;
-        let came_back = self.is_over(node, row) && view.own > consumed && view.rights() == 0;
+        let came_back = self.has_window_ended(node, row) && view.own > consumed && view.rights() == 0;
         if view.own != consumed && !came_back && self.sabotage().is_none() {
             return Err(self.violation(format!(
                 "n{node} admitted {admitted} and granted {granted} of {row:?}, and consumed {}",
@@ -35,15 +35,15 @@ impl World {
     }
 
     /// All that may yet be admitted of a row, with what was, is within the limit.
-    pub(crate) fn check_rights(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
-        let Some(spent) = self.promise.spent(row) else {
+    pub(crate) fn check_tokens(&self, row: &RowKey, limit: u64) -> Result<(), Violation> {
+        let Some(spent) = self.limit_checker.spent(row) else {
             return Ok(());
         };
         let spenders = self
             .serving()
             .into_iter()
-            .filter(|node| !self.is_over(*node, row));
-        let left: Vec<(usize, u64)> = spenders.map(|node| (node, self.rights_left(node, row))).collect();
+            .filter(|node| !self.has_window_ended(*node, row));
+        let left: Vec<(usize, u64)> = spenders.map(|node| (node, self.tokens_left(node, row))).collect();
         let most = left.iter().map(|(_, left)| left).sum::<u64>() + spent;
         if most > limit {
             return Err(self.violation(format!(
@@ -65,17 +65,17 @@ impl World {
                 .and_then(|found| counters.view(found));
             if let Some(limit) = view.and_then(|view| view.limit) {
                 self.check_consumed(node, &transfer.key)?;
-                self.check_rights(&transfer.key, limit)?;
+                self.check_tokens(&transfer.key, limit)?;
             }
         }
         Ok(())
     }
 
-    fn is_over(&self, node: usize, row: &RowKey) -> bool {
+    fn has_window_ended(&self, node: usize, row: &RowKey) -> bool {
         row.window.end <= self.nodes[node].now(self.now).wall
     }
 
-    fn rights_left(&self, node: usize, row: &RowKey) -> u64 {
+    fn tokens_left(&self, node: usize, row: &RowKey) -> u64 {
         let counters = self.nodes[node].limiter.counters();
         let view = counters.find(row).and_then(|found| counters.view(found));
         view.filter(|view| view.bounded).map_or(0, |view| view.rights())

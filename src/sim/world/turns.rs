@@ -1,4 +1,4 @@
-//! Runs the turns of a gossip thread under the CPU model, in the same order as `Driver::turn` in `src/cluster`.
+//! Runs the turns of a gossip thread under the CPU model, in the same order as `Driver::poll` in `src/cluster`.
 
 use std::time::Duration;
 
@@ -7,39 +7,39 @@ use super::state::World;
 use crate::checks::trace::describe;
 use crate::cluster::cpu::DATAGRAM_OVERHEAD;
 
-const DATAGRAMS_PER_TURN_MAX: usize = 64;
+const DATAGRAMS_PER_POLL_MAX: usize = 64;
 /// The CPU time of a full turn on a real node.
-const TURN_TIME_MAX: Duration = Duration::from_millis(2);
+const POLL_TIME_MAX: Duration = Duration::from_millis(2);
 
 impl World {
     /// Returns when `node` runs again, if it is stalled or throttled now.
     pub(crate) fn resumes_at(&self, node: usize) -> Option<Duration> {
-        let at = self.nodes[node].cpu.as_ref()?.runs_at(self.now);
+        let at = self.nodes[node].cpu.as_ref()?.next_run_time(self.now);
         (at > self.now).then_some(at)
     }
 
     /// Schedules a turn of the gossip thread. Returns false if `node` has no CPU model.
-    pub(crate) fn request_turn(&mut self, node: usize) -> bool {
+    pub(crate) fn schedule_poll(&mut self, node: usize) -> bool {
         let Some(cpu) = &mut self.nodes[node].cpu else {
             return false;
         };
-        if cpu.turn_at.is_none() {
-            let at = cpu.runs_at(self.now.max(cpu.busy_until));
-            cpu.turn_at = Some(at);
-            self.at(at, Event::Turn { node });
+        if cpu.next_poll_at.is_none() {
+            let at = cpu.next_run_time(self.now.max(cpu.busy_until));
+            cpu.next_poll_at = Some(at);
+            self.schedule(at, Event::GossipPoll { node });
         }
         true
     }
 
-    pub(crate) fn take_turn(&mut self, node: usize) {
+    pub(crate) fn poll_gossip(&mut self, node: usize) {
         let now = self.nodes[node].now(self.now);
         let Some(mut cpu) = self.nodes[node].cpu.take().filter(|_| self.nodes[node].alive) else {
             return;
         };
         let mut cost = Duration::ZERO;
         let skips_socket = self.now >= cpu.stall.end && std::mem::take(&mut cpu.runs_timers_first);
-        for _ in 0..DATAGRAMS_PER_TURN_MAX {
-            let may_read = !skips_socket && cost < TURN_TIME_MAX;
+        for _ in 0..DATAGRAMS_PER_POLL_MAX {
+            let may_read = !skips_socket && cost < POLL_TIME_MAX;
             let Some((frame, arrived_at)) = cpu.socket.pop_front_if(|_| may_read) else {
                 break;
             };
@@ -47,7 +47,7 @@ impl World {
             cost += cpu.cost(1, frame.len(), arrived_at);
             let handled = self.nodes[node].replication.handle_datagram(&frame, now);
             debug_assert!(handled.is_ok());
-            self.note(|| format!("n{node} <- {}", describe(&frame)));
+            self.add_trace(|| format!("n{node} <- {}", describe(&frame)));
         }
         let replication = &mut self.nodes[node].replication;
         let has_backlog = !cpu.socket.is_empty();
@@ -65,10 +65,10 @@ impl World {
             0,
             self.now,
         );
-        (cpu.busy_until, cpu.turn_at) = (cpu.finishes(self.now, cost), None);
+        (cpu.busy_until, cpu.next_poll_at) = (cpu.finish_time(self.now, cost), None);
         self.nodes[node].cpu = Some(cpu);
         if has_backlog {
-            self.request_turn(node);
+            self.schedule_poll(node);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Derives the log target of a module at compile time: `weir_cluster::clock` logs as `weir::cluster::clock`.
 
 /// The modules that have moved since their target was released, each with its former path. Both omit the prefix `weir_`.
-const MOVED: &[(&str, &str)] = &[
+const MOVED_MODULES: &[(&str, &str)] = &[
     ("admin::api::router", "admin::api"),
     ("admin::limits::client_overrides", "admin::overrides"),
     ("admin::server", "admin"),
@@ -85,10 +85,10 @@ const MOVED: &[(&str, &str)] = &[
 pub const fn released_module(module: &'static str) -> &'static str {
     let (_, module) = module.split_at("weir_".len());
     let mut index = 0;
-    while index < MOVED.len() {
+    while index < MOVED_MODULES.len() {
         // `==` on strings is not available in a constant.
-        if MOVED[index].0.eq_ignore_ascii_case(module) {
-            return MOVED[index].1;
+        if MOVED_MODULES[index].0.eq_ignore_ascii_case(module) {
+            return MOVED_MODULES[index].1;
         }
         index += 1;
     }
@@ -109,7 +109,7 @@ pub const fn prefixed<const N: usize>(module: &str) -> [u8; N] {
 mod tests {
     use std::path::Path;
 
-    use super::{MOVED, prefixed, released_module};
+    use super::{MOVED_MODULES, prefixed, released_module};
 
     #[test]
     fn a_target_names_the_module_of_the_released_library() {
@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn each_moved_module_exists() {
-        for (module, _) in MOVED {
+        for (module, _) in MOVED_MODULES {
             let (name, path) = module.split_once("::").unwrap();
             let folder = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(name.replace('_', "-"));
             let path = folder.join(path.replace("::", "/"));

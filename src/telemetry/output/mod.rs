@@ -31,7 +31,7 @@ static LOG: OnceLock<Output> = OnceLock::new();
 pub struct Output {
     sender: Sender<Vec<u8>>,
     lines_max: usize,
-    state: Arc<State>,
+    state: Arc<SharedState>,
 }
 
 /// The settings of an [`Output`].
@@ -42,11 +42,11 @@ pub struct Options {
     /// The capacity of the queue.
     pub lines_max: usize,
     /// The pause once the queue is empty. Lines that arrive meanwhile do not wake the thread, and share a system call.
-    pub pause: Duration,
+    pub idle_pause: Duration,
 }
 
 #[derive(Default)]
-struct State {
+struct SharedState {
     /// Includes the lines that are being written.
     queued: AtomicUsize,
     dropped: Arc<AtomicU64>,
@@ -63,7 +63,7 @@ impl Options {
             name,
             // Some tens of megabytes at most, and seconds of traffic on a busy node.
             lines_max: 65_536,
-            pause: Duration::ZERO,
+            idle_pause: Duration::ZERO,
         }
     }
 }
@@ -86,7 +86,7 @@ impl Output {
         destination: W,
         open: impl Fn() -> Option<io::Result<W>> + Send + 'static,
     ) -> io::Result<Self> {
-        let ((sender, receiver), state) = (channel(), Arc::<State>::default());
+        let ((sender, receiver), state) = (channel(), Arc::<SharedState>::default());
         let writer = Writer::new(options, destination, Box::new(open), Arc::clone(&state));
         let builder = thread::Builder::new().name("weir-output".to_owned());
         builder.spawn(move || writer.run(&receiver))?;

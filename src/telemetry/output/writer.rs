@@ -7,7 +7,7 @@ use std::sync::mpsc::Receiver;
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::{Options, State};
+use super::{Options, SharedState};
 use crate::log::{error, warn};
 
 /// Whole lines are written together up to this size, for which a write to a pipe is atomic (`PIPE_BUF`, pipe(7)).
@@ -16,30 +16,30 @@ pub(super) const BATCH_BYTES: usize = 4096;
 const RETRY_MIN: Duration = Duration::from_micros(200);
 const RETRY_MAX: Duration = Duration::from_millis(50);
 
-type Open<W> = Box<dyn Fn() -> Option<io::Result<W>> + Send>;
+type Reopen<W> = Box<dyn Fn() -> Option<io::Result<W>> + Send>;
 
 pub(super) struct Writer<W> {
     options: Options,
     destination: W,
-    open: Open<W>,
-    state: Arc<State>,
+    open: Reopen<W>,
+    state: Arc<SharedState>,
     /// The dropped lines that a warning has counted.
-    reported: u64,
+    reported_drops: u64,
     is_failing: bool,
     /// The last successful write ended within a line.
-    is_in_line: bool,
+    is_mid_line: bool,
 }
 
 impl<W: Write> Writer<W> {
-    pub(super) fn new(options: Options, destination: W, open: Open<W>, state: Arc<State>) -> Self {
+    pub(super) fn new(options: Options, destination: W, open: Reopen<W>, state: Arc<SharedState>) -> Self {
         Self {
             options,
             destination,
             open,
             state,
-            reported: 0,
+            reported_drops: 0,
             is_failing: false,
-            is_in_line: false,
+            is_mid_line: false,
         }
     }
 
@@ -65,7 +65,7 @@ impl<W: Write> Writer<W> {
             self.state.is_stalled.store(false, SeqCst);
             self.state.queued.fetch_sub(count, SeqCst);
             if next.is_none() {
-                sleep(self.options.pause);
+                sleep(self.options.idle_pause);
                 next = lines.recv().ok();
             }
         }
@@ -77,7 +77,7 @@ impl<W: Write> Writer<W> {
             return;
         }
         // Ends a line that a failure has cut short.
-        let mut separator: &[u8] = if self.is_in_line { b"\n" } else { b"" };
+        let mut separator: &[u8] = if self.is_mid_line { b"\n" } else { b"" };
         let outcome = self
             .write_all(&mut separator)
             .and_then(|()| self.write_all(&mut rest));
@@ -99,7 +99,7 @@ impl<W: Write> Writer<W> {
                 Ok(0) => return Err(ErrorKind::WriteZero.into()),
                 Ok(length) => {
                     let (written, rest) = bytes.split_at(length);
-                    self.is_in_line = !written.ends_with(b"\n");
+                    self.is_mid_line = !written.ends_with(b"\n");
                     *bytes = rest;
                 }
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -130,12 +130,12 @@ impl<W: Write> Writer<W> {
 
     fn report_dropped(&mut self) {
         let dropped = self.state.dropped.load(Relaxed);
-        if dropped > self.reported && !self.is_failing {
+        if dropped > self.reported_drops && !self.is_failing {
             warn!(
-                lines = dropped - self.reported,
+                lines = dropped - self.reported_drops,
                 "dropped lines of {}", self.options.name
             );
-            self.reported = dropped;
+            self.reported_drops = dropped;
         }
     }
 }

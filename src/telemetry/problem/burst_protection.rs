@@ -36,7 +36,7 @@ impl Degradation {
     /// Returns the problem of a link for a node that waits up to `wait`, and up to `service_wait` in its rate limit service.
     #[must_use]
     pub fn of(link: &LinkHealth, wait: Duration, service_wait: Option<Duration>) -> Option<Self> {
-        Self::of_path(
+        Self::from_link_state(
             link.state,
             link.round_trip.unwrap_or_default(),
             wait,
@@ -44,7 +44,7 @@ impl Degradation {
         )
     }
 
-    fn of_path(
+    fn from_link_state(
         state: LinkState,
         round_trip: Duration,
         wait: Duration,
@@ -143,7 +143,7 @@ mod tests {
     fn a_wait_is_too_short_below_two_and_a_half_round_trips() {
         let ms = Duration::from_millis;
         let of = |wait, service_wait: Option<u64>| {
-            Degradation::of_path(LinkState::Healthy, ms(20), ms(wait), service_wait.map(ms))
+            Degradation::from_link_state(LinkState::Healthy, ms(20), ms(wait), service_wait.map(ms))
         };
         assert_eq!(of(50, None), None);
         assert_eq!(of(49, None), Some(Degradation::WaitTooShort));
@@ -153,7 +153,7 @@ mod tests {
 
     #[test]
     fn a_broken_path_is_reported_even_without_burst_protection() {
-        let of = |state| Degradation::of_path(state, Duration::ZERO, Duration::ZERO, None);
+        let of = |state| Degradation::from_link_state(state, Duration::ZERO, Duration::ZERO, None);
         assert_eq!(of(LinkState::Unreachable), Some(Degradation::Unreachable));
         assert_eq!(of(LinkState::Unsupported), None);
     }

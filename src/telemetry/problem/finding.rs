@@ -49,7 +49,7 @@ impl Finding {
 
 /// Joins the first few of `names`, and counts the rest.
 #[must_use]
-pub fn listed(mut names: impl ExactSizeIterator<Item = String>) -> String {
+pub fn join_names(mut names: impl ExactSizeIterator<Item = String>) -> String {
     let shown = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
     match names.len() {
         0 => shown,
@@ -59,7 +59,7 @@ pub fn listed(mut names: impl ExactSizeIterator<Item = String>) -> String {
 
 /// Formats `duration` in the largest unit that fits.
 #[must_use]
-pub fn lasting(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match seconds {
         0..10 => format!("{:.1} s", duration.as_secs_f64()),

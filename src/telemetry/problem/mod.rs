@@ -15,8 +15,8 @@
 //!    - Return it from `Monitor::detect` in `weir-node` if the limiter or the cluster shows it, or from `src/gateway/problems.rs` if
 //!      another part of the gateway does. Both are polled every second. On the request path, only increment a counter, and
 //!      pass the total to [`Problems::track`] there.
-//!    - Call [`Problems::set`] or [`Problems::notice`] where it occurs. The proxy has `ProxyMetrics::problems`, and the gateway
-//!      `Monitor::raised`.
+//!    - Call [`Problems::set`] or [`Problems::raise_event`] where it occurs. The proxy has `ProxyMetrics::problems`, and the gateway
+//!      `Monitor::problem_set`.
 
 mod burst_protection;
 mod finding;
@@ -26,8 +26,8 @@ mod table;
 mod wire;
 
 pub use self::burst_protection::Degradation;
-pub use self::finding::{Finding, Urgency, lasting, listed};
-pub use self::registry::{NOTICE, Problems};
+pub use self::finding::{Finding, Urgency, format_duration, join_names};
+pub use self::registry::{EVENT_TTL, Problems};
 pub use self::service::ServiceProblem;
 pub use self::table::Problem;
 pub use self::wire::{decode, encode};

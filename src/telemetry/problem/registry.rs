@@ -12,23 +12,23 @@ use crate::clock::wall_clock;
 use crate::log::{info, warn};
 
 /// An event, such as a dropped ban, remains a problem for this long.
-pub const NOTICE: Duration = Duration::from_secs(300);
+pub const EVENT_TTL: Duration = Duration::from_secs(300);
 /// Changed details are logged at most this often for each code, because some change every second.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A set of problems. Every method takes a lock, so the request path uses counters and [`Problems::track`] instead.
 #[derive(Debug, Default)]
-pub struct Problems(Mutex<State>);
+pub struct Problems(Mutex<Registry>);
 
 #[derive(Debug, Default)]
-struct State {
-    by_code: BTreeMap<&'static str, Entry>,
+struct Registry {
+    by_code: BTreeMap<&'static str, CodeEntry>,
     /// The last value of each tracked total.
     totals: BTreeMap<&'static str, u64>,
 }
 
 #[derive(Debug, Default)]
-struct Entry {
+struct CodeEntry {
     problems: Vec<Problem>,
     expires_at: Option<UnixMillis>,
     logged: Vec<Problem>,
@@ -43,9 +43,9 @@ impl Problems {
         self.lock().update(code, problems, None, wall_clock());
     }
 
-    /// Raises an event for [`NOTICE`]. It replaces any problem with the same code.
-    pub fn notice(&self, problem: Problem) {
-        self.lock().notice(problem, wall_clock());
+    /// Raises an event for [`EVENT_TTL`]. It replaces any problem with the same code.
+    pub fn raise_event(&self, problem: Problem) {
+        self.lock().raise_event(problem, wall_clock());
     }
 
     /// Raises `problem` as an event if `total` has risen since the last call.
@@ -71,26 +71,26 @@ impl Problems {
         self.lock().current(wall_clock())
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, Registry> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
-    fn notice(&mut self, problem: Problem, now: UnixMillis) {
-        self.update(problem.code(), vec![problem], Some(now.plus(NOTICE)), now);
+impl Registry {
+    fn raise_event(&mut self, problem: Problem, now: UnixMillis) {
+        self.update(problem.code(), vec![problem], Some(now.plus(EVENT_TTL)), now);
     }
 
     fn track(&mut self, problem: Problem, total: u64, now: UnixMillis) {
         let previous = self.totals.entry(problem.code()).or_default();
         if total > *previous {
             *previous = total;
-            self.notice(problem, now);
+            self.raise_event(problem, now);
         }
     }
 
     fn current(&mut self, now: UnixMillis) -> Vec<Problem> {
-        let has_expired = |_: &_, entry: &mut Entry| entry.expires_at.is_some_and(|at| at <= now);
+        let has_expired = |_: &_, entry: &mut CodeEntry| entry.expires_at.is_some_and(|at| at <= now);
         for (code, _) in self.by_code.extract_if(.., has_expired) {
             log_resolved(code);
         }
@@ -145,7 +145,7 @@ fn log_resolved(code: &str) {
 mod tests {
     use super::*;
 
-    fn fails(name: &str) -> Problem {
+    fn upstream_problem(name: &str) -> Problem {
         Problem::UpstreamFails {
             name: name.to_owned(),
             why: String::new(),
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_rising_total_is_reported_until_five_minutes_after_its_last_increase() {
-        let mut state = State::default();
+        let mut state = Registry::default();
         let timeline = [
             (1, 0, false),
             (2, 1, true),
@@ -179,22 +179,22 @@ mod tests {
     #[test]
     fn a_condition_lasts_until_it_is_cleared_or_replaced() {
         let problems = Problems::default();
-        problems.set(fails("a"), true);
-        problems.set(fails("b"), true);
+        problems.set(upstream_problem("a"), true);
+        problems.set(upstream_problem("b"), true);
         problems.set(Problem::Alone, true);
-        assert_eq!(problems.current(), [Problem::Alone, fails("b")]);
-        problems.set(fails(""), false);
+        assert_eq!(problems.current(), [Problem::Alone, upstream_problem("b")]);
+        problems.set(upstream_problem(""), false);
         assert_eq!(problems.current(), [Problem::Alone]);
-        problems.replace(vec![fails("c"), fails("d")]);
-        assert_eq!(problems.current(), [fails("c"), fails("d")]);
+        problems.replace(vec![upstream_problem("c"), upstream_problem("d")]);
+        assert_eq!(problems.current(), [upstream_problem("c"), upstream_problem("d")]);
     }
 
     #[test]
     fn changed_details_are_logged_once_a_minute() {
-        let mut state = State::default();
+        let mut state = Registry::default();
         for (second, name, logged) in [(0, "a", "a"), (59, "b", "a"), (60, "b", "b"), (61, "c", "b")] {
-            state.update("code", vec![fails(name)], None, UnixMillis(second * 1000));
-            assert_eq!(state.by_code["code"].logged, [fails(logged)], "at {second} s");
+            state.update("code", vec![upstream_problem(name)], None, UnixMillis(second * 1000));
+            assert_eq!(state.by_code["code"].logged, [upstream_problem(logged)], "at {second} s");
         }
     }
 }

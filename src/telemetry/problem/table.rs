@@ -9,10 +9,10 @@ use weir_rules::SyncMode;
 
 use super::burst_protection::Degradation;
 use super::finding::Urgency::{Note, Now, Soon};
-use super::finding::{Finding, lasting, listed};
+use super::finding::{Finding, format_duration, join_names};
 use super::service::ServiceProblem;
 
-/// A condition that needs an operator's attention. Lists of names are joined with [`listed`](super::listed).
+/// A condition that needs an operator's attention. Lists of names are joined with [`join_names`](super::join_names).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "is", rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -201,7 +201,7 @@ impl Problem {
                 "configuration-differs",
                 format!(
                     "rules or identity settings differ between {nodes} and {}: the affected limits are counted separately",
-                    listed(peers.iter().cloned())
+                    join_names(peers.iter().cloned())
                 ),
                 "deploy the same configuration to all nodes and reload (SIGHUP); `weir check --json` prints the digest that must match",
             ),
@@ -216,7 +216,7 @@ impl Problem {
                 "clocks-differ",
                 format!(
                     "the clock of {peer} is {} {} {nodes}: their windows start at different times",
-                    lasting(Duration::from_millis(offset_ms.unsigned_abs())),
+                    format_duration(Duration::from_millis(offset_ms.unsigned_abs())),
                     if *offset_ms > 0 { "ahead of" } else { "behind" },
                 ),
                 "synchronize both clocks with NTP",
@@ -329,7 +329,7 @@ impl Problem {
                 "table-full",
                 format!(
                     "the counter table on {nodes} is full, so limits are less exact{}",
-                    most_counters(largest_rule.as_deref())
+                    largest_rule_suffix(largest_rule.as_deref())
                 ),
                 "increase `limits.max_keys` and the memory limit; this finding clears 5 minutes after the last counter was evicted or rejected",
             ),
@@ -338,7 +338,7 @@ impl Problem {
                 "counts-merged",
                 format!(
                     "the counter table on {nodes} is several times too small, so new clients can be denied early{}",
-                    most_counters(largest_rule.as_deref())
+                    largest_rule_suffix(largest_rule.as_deref())
                 ),
                 "increase `limits.max_keys` and the memory limit, or count by a value that clients cannot invent; the effect ends with the window",
             ),
@@ -495,7 +495,7 @@ impl Problem {
     }
 }
 
-fn most_counters(rule: Option<&str>) -> String {
+fn largest_rule_suffix(rule: Option<&str>) -> String {
     rule.map(|rule| format!("; rule {rule} has the most counters"))
         .unwrap_or_default()
 }
@@ -511,7 +511,7 @@ fn node_silent(node: &str, address: Option<&str>, silence_ms: Option<u64>, has_s
             format!("run `weir roster forget {node}`"),
         ),
     };
-    let silence = silence_ms.map(|ms| format!(" for {}", lasting(Duration::from_millis(ms))));
+    let silence = silence_ms.map(|ms| format!(" for {}", format_duration(Duration::from_millis(ms))));
     let (silence, address) = (silence.unwrap_or_default(), address.unwrap_or("its gossip port"));
     finding!(
         Now,

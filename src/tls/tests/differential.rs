@@ -28,7 +28,7 @@ const NOW: Duration = Duration::from_secs(1_893_456_000);
 const HOST: &str = "app.a.test";
 
 /// A generated certificate.
-struct Generated {
+struct TestCert {
     der: CertificateDer<'static>,
     subject: Vec<u8>,
     /// Its position in the chain, which selects its key.
@@ -41,12 +41,12 @@ struct Generated {
 struct Chain {
     leaf: CertificateDer<'static>,
     presented: Vec<CertificateDer<'static>>,
-    listed: Vec<CertificateDer<'static>>,
+    trusted: Vec<CertificateDer<'static>>,
     /// Whether docs/tls.md promises to accept this client certificate even if rustls does not.
     is_direct: bool,
 }
 
-fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
+fn der_value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let content = parts.concat();
     [
         vec![tag],
@@ -57,7 +57,7 @@ fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 }
 
 fn sequence(parts: &[&[u8]]) -> Vec<u8> {
-    value(0x30, parts)
+    der_value(0x30, parts)
 }
 
 fn oid(text: &str) -> Vec<u8> {
@@ -68,11 +68,11 @@ fn extension(id: &[u8], is_critical: bool, content: &[u8]) -> Vec<u8> {
     sequence(&[
         id,
         if is_critical { &[1, 1, 0xff] } else { &[] },
-        &value(4, &[content]),
+        &der_value(4, &[content]),
     ])
 }
 
-fn bits(byte: u8) -> Vec<u8> {
+fn bit_string(byte: u8) -> Vec<u8> {
     vec![3, 2, byte.trailing_zeros() as u8, byte]
 }
 
@@ -82,7 +82,7 @@ fn pick<T: Copy>(rng: &mut StdRng, choices: &[T]) -> T {
 
 /// The organization is unique, so that one CA file can hold all chains.
 fn subject(rng: &mut StdRng, organization: &str) -> Vec<u8> {
-    let attribute = |id, tag, text: &[u8]| value(0x31, &[&sequence(&[&oid(id), &value(tag, &[text])])]);
+    let attribute = |id, tag, text: &[u8]| der_value(0x31, &[&sequence(&[&oid(id), &der_value(tag, &[text])])]);
     let common = pick(
         rng,
         &[
@@ -130,8 +130,8 @@ fn name_constraints(rng: &mut StdRng) -> Vec<u8> {
         true => (0x82, pick(rng, &["a.test", ".a.test", "b.test", "test"])),
         false => (0x81, pick(rng, &["a.test", ".a.test", "ann@a.test"])),
     };
-    let subtree = sequence(&[&value(form, &[base.as_bytes()])]);
-    sequence(&[&value(pick(rng, &[0xa0, 0xa0, 0xa1]), &[&subtree])])
+    let subtree = sequence(&[&der_value(form, &[base.as_bytes()])]);
+    sequence(&[&der_value(pick(rng, &[0xa0, 0xa0, 0xa1]), &[&subtree])])
 }
 
 /// Extensions other than basic constraints, name constraints and key identifiers.
@@ -143,7 +143,7 @@ fn usage_extensions(rng: &mut StdRng, is_leaf: bool) -> Vec<u8> {
         } else {
             &[0x04, 0x06, 0x86, 0x80]
         };
-        all.extend(extension(&oid("2.5.29.15"), true, &bits(pick(rng, usages))));
+        all.extend(extension(&oid("2.5.29.15"), true, &bit_string(pick(rng, usages))));
     }
     if rng.random_bool(0.15) {
         let (server, client) = ("1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2");
@@ -159,7 +159,7 @@ fn usage_extensions(rng: &mut StdRng, is_leaf: bool) -> Vec<u8> {
         all.extend(extension(&oid("2.5.29.37"), rng.random(), &usages));
     }
     if rng.random_bool(0.15) {
-        let kind = bits(pick(rng, &[0x80, 0x40, 0xc4, 0x04, 0x02]));
+        let kind = bit_string(pick(rng, &[0x80, 0x40, 0xc4, 0x04, 0x02]));
         all.extend(extension(&oid("2.16.840.1.113730.1.1"), false, &kind));
     }
     if rng.random_bool(0.1) {
@@ -178,7 +178,7 @@ fn usage_extensions(rng: &mut StdRng, is_leaf: bool) -> Vec<u8> {
         all.extend(extension(
             &oid("2.5.29.17"),
             false,
-            &sequence(&[&value(0x82, &[HOST.as_bytes()])]),
+            &sequence(&[&der_value(0x82, &[HOST.as_bytes()])]),
         ));
     }
     all
@@ -188,9 +188,9 @@ fn certificate(
     rng: &mut StdRng,
     keys: &[KeyPair],
     subject: Vec<u8>,
-    issuer: Option<&Generated>,
+    issuer: Option<&TestCert>,
     is_leaf: bool,
-) -> Generated {
+) -> TestCert {
     let (depth, signer) = issuer.map_or((0, 0), |issuer| (issuer.depth + 1, issuer.depth));
     let issuer_name = issuer.map_or(&subject, |issuer| &issuer.subject);
     // Without key identifiers, OpenSSL takes a self-issued certificate for a self-signed one.
@@ -224,7 +224,7 @@ fn certificate(
         1 => ["300101000001Z", "400101000000Z"],
         _ => ["300101000000Z", "400101000000Z"],
     };
-    let [start, end] = dates.map(|date| value(0x17, &[date.as_bytes()]));
+    let [start, end] = dates.map(|date| der_value(0x17, &[date.as_bytes()]));
     let algorithm = sequence(&[&oid("1.2.840.10045.4.3.2")]);
     let content = sequence(&[
         if is_version_1 { &[] } else { &[0xa0, 3, 2, 1, 2] },
@@ -237,10 +237,10 @@ fn certificate(
         &if is_version_1 {
             Vec::new()
         } else {
-            value(0xa3, &[&sequence(&[&extensions])])
+            der_value(0xa3, &[&sequence(&[&extensions])])
         },
     ]);
-    Generated {
+    TestCert {
         der: signed(&content, &keys[signer]),
         subject,
         depth,
@@ -251,7 +251,7 @@ fn certificate(
 }
 
 fn signed(content: &[u8], key: &KeyPair) -> CertificateDer<'static> {
-    let signature = value(3, &[&[0], &key.sign(content).unwrap()]);
+    let signature = der_value(3, &[&[0], &key.sign(content).unwrap()]);
     sequence(&[content, &sequence(&[&oid("1.2.840.10045.4.3.2")]), &signature]).into()
 }
 
@@ -260,7 +260,7 @@ fn chain(seed: u64, keys: &[KeyPair]) -> Chain {
     let length: usize = pick(rng, &[1, 2, 2, 2, 3, 3, 4]);
     // The root, or an intermediate CA.
     let listed = if length > 2 { pick(rng, &[0, 0, 1]) } else { 0 };
-    let mut all: Vec<Generated> = Vec::new();
+    let mut all: Vec<TestCert> = Vec::new();
     for depth in 0..length {
         let subject = match all.last() {
             Some(issuer) if depth > listed && !issuer.is_version_1 && rng.random_bool(0.1) => {
@@ -280,7 +280,7 @@ fn chain(seed: u64, keys: &[KeyPair]) -> Chain {
             .skip(listed + 1)
             .map(|ca| ca.der.clone())
             .collect(),
-        listed: vec![anchor.der.clone()],
+        trusted: vec![anchor.der.clone()],
         is_direct: length == 1 || length == listed + 2 && has_direct_form && !anchor.has_name_constraints,
     }
 }
@@ -302,10 +302,10 @@ fn write_pem<'c>(path: &Path, certificates: impl IntoIterator<Item = &'c Certifi
 }
 
 /// Returns whether OpenSSL accepts each of `chains`.
-fn openssl(chains: &[Chain], purpose: Purpose) -> Vec<bool> {
+fn openssl_accepts(chains: &[Chain], purpose: Purpose) -> Vec<bool> {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
-    write_pem(&path("listed"), chains.iter().flat_map(|chain| &chain.listed));
+    write_pem(&path("listed"), chains.iter().flat_map(|chain| &chain.trusted));
     let mut command = Command::new("openssl");
     command.current_dir(&directory);
     command.args([
@@ -343,14 +343,14 @@ fn openssl(chains: &[Chain], purpose: Purpose) -> Vec<bool> {
 fn verify(
     chain: &Chain,
     purpose: Purpose,
-    source: crate::trust_anchors::Source,
+    source: crate::trust_anchors::AnchorSource,
 ) -> [Result<(), rustls::Error>; 2] {
     let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(chain.listed.iter().cloned());
+    store.add_parsable_certificates(chain.trusted.iter().cloned());
     let (store, now) = (Arc::new(store), UnixTime::since_unix_epoch(NOW));
     if purpose == Purpose::Client {
         let verifiers: [Arc<dyn ClientCertVerifier>; 2] = [
-            Arc::new(ClientVerifier::new(&chain.listed).unwrap()),
+            Arc::new(ClientVerifier::new(&chain.trusted).unwrap()),
             WebPkiClientVerifier::builder_with_provider(store, provider())
                 .build()
                 .unwrap(),
@@ -362,8 +362,8 @@ fn verify(
         });
     }
     let own = match source {
-        crate::trust_anchors::Source::CaFile => ServerVerifier::private(&chain.listed),
-        crate::trust_anchors::Source::System => ServerVerifier::public(&chain.listed),
+        crate::trust_anchors::AnchorSource::CaFile => ServerVerifier::private(&chain.trusted),
+        crate::trust_anchors::AnchorSource::System => ServerVerifier::public(&chain.trusted),
     };
     let verifiers: [Arc<dyn ServerCertVerifier>; 2] = [
         Arc::new(own.unwrap()),
@@ -389,10 +389,10 @@ fn a_chain_is_accepted_only_if_openssl_accepts_it_and_always_if_rustls_does_too(
     let chains: Vec<_> = (0..CHAINS).map(|seed| chain(seed, &keys)).collect();
     for purpose in [Purpose::Client, Purpose::Server] {
         let (mut accepted, mut stricter) = (0, 0);
-        for (seed, (chain, is_valid)) in chains.iter().zip(openssl(&chains, purpose)).enumerate() {
+        for (seed, (chain, is_valid)) in chains.iter().zip(openssl_accepts(&chains, purpose)).enumerate() {
             let source = [
-                crate::trust_anchors::Source::CaFile,
-                crate::trust_anchors::Source::System,
+                crate::trust_anchors::AnchorSource::CaFile,
+                crate::trust_anchors::AnchorSource::System,
             ][seed % 2];
             let [own, standard] = verify(chain, purpose, source);
             let context =
@@ -412,22 +412,22 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
     let keys = keys();
     let generated = (0..).map(|seed| chain(seed, &keys));
     let mut plain = generated.filter(|chain| {
-        let is_root = crate::x509_fields::Fields::read(&chain.listed[0])
+        let is_root = crate::x509_fields::CertFields::parse(&chain.trusted[0])
             .unwrap()
             .is_self_issued();
         is_root
             && !chain.is_direct
-            && verify(chain, Purpose::Client, crate::trust_anchors::Source::CaFile)[0].is_ok()
+            && verify(chain, Purpose::Client, crate::trust_anchors::AnchorSource::CaFile)[0].is_ok()
     });
     let mut chain = plain.next().unwrap();
-    let parts = Vec::<AnyRef<'_>>::from_der(&chain.listed[0]).unwrap();
+    let parts = Vec::<AnyRef<'_>>::from_der(&chain.trusted[0]).unwrap();
     let parts = parts[0].decode_as::<Vec<AnyRef<'_>>>().unwrap();
     let mut parts: Vec<_> = parts.iter().map(|part| part.to_der().unwrap()).collect();
     if parts.len() == 6 {
         parts.splice(0..0, [vec![0xa0, 3, 2, 1, 2]]);
     }
     parts.truncate(7);
-    let uuid = value(6, &[&[0x69], &[0x81; 18], &[1]]);
+    let uuid = der_value(6, &[&[0x69], &[0x81; 18], &[1]]);
     let extensions = [
         extension(
             &oid("2.5.29.19"),
@@ -436,9 +436,9 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
         ),
         extension(&uuid, false, &[5, 0]),
     ];
-    parts.push(value(0xa3, &[&sequence(&[&extensions.concat()])]));
+    parts.push(der_value(0xa3, &[&sequence(&[&extensions.concat()])]));
     let [expired, valid] = [b"20200101000000Z", b"99991231235959Z"].map(|end| {
-        parts[4] = sequence(&[&value(0x18, &[b"00010101000000Z"]), &value(0x18, &[end])]);
+        parts[4] = sequence(&[&der_value(0x18, &[b"00010101000000Z"]), &der_value(0x18, &[end])]);
         signed(&sequence(&[&parts.concat()]), &keys[0])
     });
     for (listed, is_valid) in [
@@ -446,10 +446,10 @@ fn a_ca_with_unusual_values_is_usable_next_to_its_expired_predecessor() {
         (vec![expired.clone(), valid.clone()], true),
         (vec![valid, expired], true),
     ] {
-        chain.listed = listed;
-        assert_eq!(openssl(std::slice::from_ref(&chain), Purpose::Client), [is_valid]);
+        chain.trusted = listed;
+        assert_eq!(openssl_accepts(std::slice::from_ref(&chain), Purpose::Client), [is_valid]);
         assert_eq!(
-            verify(&chain, Purpose::Client, crate::trust_anchors::Source::CaFile)[0].is_ok(),
+            verify(&chain, Purpose::Client, crate::trust_anchors::AnchorSource::CaFile)[0].is_ok(),
             is_valid
         );
     }

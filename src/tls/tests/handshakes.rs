@@ -13,14 +13,14 @@ use x509_cert::certificate::Version;
 use x509_cert::der::asn1::{AnyRef, BitStringRef};
 use x509_cert::der::{Decode as _, Encode as _};
 
-use crate::x509_fields::Fields;
+use crate::x509_fields::CertFields;
 use crate::*;
 
 const P256: &str = "-newkey ec -pkeyopt ec_paramgen_curve:P-256";
-const NAMED: &str = "-addext subjectAltName=DNS:app.test";
+const WITH_SAN: &str = "-addext subjectAltName=DNS:app.test";
 const LEAF: &str = "-addext basicConstraints=CA:FALSE";
 
-struct Issued {
+struct CertAndKey {
     cert: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
     /// The certificate and the key.
@@ -28,7 +28,7 @@ struct Issued {
 }
 
 /// Runs `openssl req -x509`, which marks its certificates as CAs.
-fn req(name: &str, options: &str, issuer: Option<&Issued>) -> Issued {
+fn openssl_req(name: &str, options: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
     let directory = tempfile::tempdir().unwrap();
     let mut command = Command::new("openssl");
     command.current_dir(&directory).args([
@@ -53,7 +53,7 @@ fn req(name: &str, options: &str, issuer: Option<&Issued>) -> Issued {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    Issued {
+    CertAndKey {
         cert: CertificateDer::from_pem_slice(&output.stdout).unwrap(),
         key: PrivateKeyDer::from_pem_slice(&output.stdout).unwrap(),
         pem: String::from_utf8(output.stdout).unwrap(),
@@ -61,8 +61,8 @@ fn req(name: &str, options: &str, issuer: Option<&Issued>) -> Issued {
 }
 
 /// Removes version and extensions from a certificate, and signs it again. OpenSSL 3.2 and later cannot be relied on for that.
-fn version_1(name: &str, issuer: Option<&Issued>) -> Issued {
-    let mut issued = req(name, "", issuer);
+fn version_1(name: &str, issuer: Option<&CertAndKey>) -> CertAndKey {
+    let mut issued = openssl_req(name, "", issuer);
     let parts = Vec::<AnyRef<'_>>::from_der(&issued.cert).unwrap();
     let (content, algorithm) = (parts[0], parts[1]);
     let content = content.decode_as::<Vec<AnyRef<'_>>>().unwrap()[1..7]
@@ -92,7 +92,7 @@ fn version_1(name: &str, issuer: Option<&Issued>) -> Issued {
     issued
 }
 
-fn identity(issued: &Issued) -> Arc<CertifiedKey> {
+fn identity(issued: &CertAndKey) -> Arc<CertifiedKey> {
     certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap()
 }
 
@@ -100,7 +100,7 @@ fn identity(issued: &Issued) -> Arc<CertifiedKey> {
 fn handshake(
     server: &Arc<CertifiedKey>,
     verifier: ServerVerifier,
-    client: Option<(Arc<CertifiedKey>, &Issued)>,
+    client: Option<(Arc<CertifiedKey>, &CertAndKey)>,
 ) -> String {
     let (verifier, client) = (Arc::new(verifier), client.map(|(key, ca)| (key, ca.cert.clone())));
     let [old, new] = [&rustls::version::TLS12, &rustls::version::TLS13].map(|version| {
@@ -157,7 +157,7 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
                 .all(|group| group.name() != X25519MLKEM768)
         );
     }
-    let issued = req("app.test", NAMED, None);
+    let issued = openssl_req("app.test", WITH_SAN, None);
     let key = certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap();
     let with = |kx_groups| {
         Arc::new(CryptoProvider {
@@ -176,7 +176,7 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
         let client = client
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(trusting(&issued)));
+            .with_custom_certificate_verifier(Arc::new(verifier_for(&issued)));
         let server = ServerConfig::builder_with_provider(server).with_safe_default_protocol_versions();
         let server = server
             .unwrap()
@@ -190,20 +190,20 @@ fn the_post_quantum_key_exchange_is_used_when_the_peer_prefers_it() {
     }
 }
 
-fn trusting(ca: &Issued) -> ServerVerifier {
+fn verifier_for(ca: &CertAndKey) -> ServerVerifier {
     ServerVerifier::private(std::slice::from_ref(&ca.cert)).unwrap()
 }
 
 #[test]
 fn servers_and_clients_are_verified_against_a_ca_file() {
-    let (ca, impostor) = (req("ca", "", None), req("ca", "", None));
-    let constrained = req(
+    let (ca, impostor) = (openssl_req("ca", "", None), openssl_req("ca", "", None));
+    let constrained = openssl_req(
         "ca",
         "-addext nameConstraints=critical,permitted;DNS:other.test",
         None,
     );
-    let signed = |options: &str| req("app.test", options, Some(&ca));
-    let own = |options: &str| req("app.test", options, None);
+    let signed = |options: &str| openssl_req("app.test", options, Some(&ca));
+    let own = |options: &str| openssl_req("app.test", options, None);
     let (no_name, untrusted, purpose) = (
         "no subjectAltName",
         "the configured CA file must contain",
@@ -212,17 +212,17 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
     // The certificate; the CA file, if that is not the certificate itself; the results as a server and as a client.
     let cases = [
         (own(""), None, "ok", "ok"),
-        (own(NAMED), None, "ok", "ok"),
+        (own(WITH_SAN), None, "ok", "ok"),
         (own(LEAF), None, "ok", "ok"),
         (own("-newkey rsa:2048"), None, "ok", "ok"),
-        (req("*.test", "", None), None, "ok", "ok"),
+        (openssl_req("*.test", "", None), None, "ok", "ok"),
         (version_1("app.test", None), None, "ok", "ok"),
-        (signed(NAMED), Some(&ca), "ok", "ok"),
-        (signed(&format!("{NAMED} {LEAF}")), Some(&ca), "ok", "ok"),
+        (signed(WITH_SAN), Some(&ca), "ok", "ok"),
+        (signed(&format!("{WITH_SAN} {LEAF}")), Some(&ca), "ok", "ok"),
         (signed(""), Some(&ca), no_name, "ok"),
         (version_1("app.test", Some(&ca)), Some(&ca), no_name, "ok"),
         (
-            req("other.test", "", None),
+            openssl_req("other.test", "", None),
             None,
             "common name \"other.test\"",
             "ok",
@@ -242,10 +242,10 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
             "Critical",
             "Critical",
         ),
-        (own(NAMED), Some(&ca), untrusted, untrusted),
-        (signed(NAMED), None, untrusted, untrusted),
-        (signed(NAMED), Some(&impostor), untrusted, untrusted),
-        (signed(&format!("{NAMED} -sha1")), Some(&ca), untrusted, untrusted),
+        (own(WITH_SAN), Some(&ca), untrusted, untrusted),
+        (signed(WITH_SAN), None, untrusted, untrusted),
+        (signed(WITH_SAN), Some(&impostor), untrusted, untrusted),
+        (signed(&format!("{WITH_SAN} -sha1")), Some(&ca), untrusted, untrusted),
         (
             version_1("app.test", Some(&ca)),
             Some(&impostor),
@@ -253,7 +253,7 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
             untrusted,
         ),
         (
-            req("app.test", NAMED, Some(&constrained)),
+            openssl_req("app.test", WITH_SAN, Some(&constrained)),
             Some(&constrained),
             untrusted,
             untrusted,
@@ -261,7 +261,7 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
     ];
     for (index, (issued, ca, as_server, as_client)) in cases.iter().enumerate() {
         let (key, ca) = (identity(issued), ca.unwrap_or(issued));
-        let server = handshake(&key, trusting(ca), None);
+        let server = handshake(&key, verifier_for(ca), None);
         let client = handshake(&key, ServerVerifier::insecure(), Some((Arc::clone(&key), ca)));
         for (found, expected) in [(server, as_server), (client, as_client)] {
             assert!(
@@ -274,7 +274,7 @@ fn servers_and_clients_are_verified_against_a_ca_file() {
 
 #[test]
 fn a_peer_with_a_version_1_certificate_must_have_its_key() {
-    let (issued, other) = (version_1("app.test", None), identity(&req("other", "", None)));
+    let (issued, other) = (version_1("app.test", None), identity(&openssl_req("other", "", None)));
     let stolen = Arc::new(CertifiedKey::new(
         vec![issued.cert.clone()],
         Arc::clone(&other.key),
@@ -287,7 +287,7 @@ fn a_peer_with_a_version_1_certificate_must_have_its_key() {
 
 #[test]
 fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file() {
-    let issued = req("app.test", NAMED, None);
+    let issued = openssl_req("app.test", WITH_SAN, None);
     let validity = *crate::public_key::parse(&issued.cert)
         .unwrap()
         .tbs_certificate()
@@ -303,7 +303,7 @@ fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file()
             .verify_server_cert(&issued.cert, &[], &name, &[], time)
             .is_ok()
     };
-    let results = [start - second, start, end, end + second].map(|time| is_valid(&trusting(&issued), time));
+    let results = [start - second, start, end, end + second].map(|time| is_valid(&verifier_for(&issued), time));
     assert_eq!(results, [false, true, true, false]);
     assert!(!is_valid(
         &ServerVerifier::public(std::slice::from_ref(&issued.cert)).unwrap(),
@@ -313,11 +313,11 @@ fn a_pinned_certificate_is_valid_only_within_its_dates_and_only_from_a_ca_file()
 
 #[test]
 fn a_pinned_certificate_issues_no_other() {
-    let pinned = req("free", LEAF, None);
+    let pinned = openssl_req("free", LEAF, None);
     for issued in [
-        req("paid", LEAF, Some(&pinned)),
-        req("free", &format!("{NAMED} {LEAF}"), Some(&pinned)),
-        req("paid", "", Some(&pinned)),
+        openssl_req("paid", LEAF, Some(&pinned)),
+        openssl_req("free", &format!("{WITH_SAN} {LEAF}"), Some(&pinned)),
+        openssl_req("paid", "", Some(&pinned)),
         version_1("paid", Some(&pinned)),
     ] {
         let key = identity(&issued);
@@ -326,7 +326,7 @@ fn a_pinned_certificate_issues_no_other() {
             ServerVerifier::insecure(),
             Some((Arc::clone(&key), &pinned)),
         );
-        for found in [handshake(&key, trusting(&pinned), None), client] {
+        for found in [handshake(&key, verifier_for(&pinned), None), client] {
             assert!(
                 found.contains("`CN=free` cannot issue") && found.contains("CA:TRUE"),
                 "{found}"
@@ -338,17 +338,17 @@ fn a_pinned_certificate_issues_no_other() {
 #[test]
 fn the_review_of_a_ca_file_names_unusable_and_overlapping_issuers() {
     let (ca, other, pinned) = (
-        req("ca", "", None),
-        req("other", "", None),
-        req("pinned", LEAF, None),
+        openssl_req("ca", "", None),
+        openssl_req("other", "", None),
+        openssl_req("pinned", LEAF, None),
     );
-    let (intermediate, leaf) = (req("sub", "", Some(&ca)), req("leaf", LEAF, Some(&ca)));
-    let (second, renewed) = (req("second", LEAF, None), req("ca", "-days 90", None));
-    let for_servers = req("servers", "-addext extendedKeyUsage=serverAuth", None);
-    let signing = req("signing", "-addext keyUsage=digitalSignature", None);
-    let start = Fields::read(&signing.cert).unwrap().validity.start().as_secs();
+    let (intermediate, leaf) = (openssl_req("sub", "", Some(&ca)), openssl_req("leaf", LEAF, Some(&ca)));
+    let (second, renewed) = (openssl_req("second", LEAF, None), openssl_req("ca", "-days 90", None));
+    let for_servers = openssl_req("servers", "-addext extendedKeyUsage=serverAuth", None);
+    let signing = openssl_req("signing", "-addext keyUsage=digitalSignature", None);
+    let start = CertFields::parse(&signing.cert).unwrap().validity.start().as_secs();
     // The file; the age in days; the unusable certificate; the overlap.
-    let cases: [(&[&Issued], u64, &str, &str); 12] = [
+    let cases: [(&[&CertAndKey], u64, &str, &str); 12] = [
         (&[&ca, &ca, &intermediate, &leaf], 0, "", ""),
         (&[&pinned, &second], 0, "", ""),
         (&[&ca, &other], 0, "", "CN=ca CN=other"),
@@ -392,7 +392,7 @@ fn unsupported_keys_are_named() {
         ("-newkey rsa:1024", "1024-bit RSA"),
         ("-newkey ed448", "Ed448"),
     ] {
-        let issued = req("app.test", options, None);
+        let issued = openssl_req("app.test", options, None);
         assert_eq!(unsupported_key(&issued.cert).as_deref(), Some(kind));
         let message = explain(&certified_key(vec![issued.cert], issued.key).unwrap_err());
         assert!(
@@ -404,28 +404,28 @@ fn unsupported_keys_are_named() {
 
 #[test]
 fn a_serial_number_of_more_than_20_bytes_is_accepted() {
-    let issued = req(
+    let issued = openssl_req(
         "app.test",
-        &format!("{NAMED} -set_serial 0x{}", "ab".repeat(24)),
+        &format!("{WITH_SAN} -set_serial 0x{}", "ab".repeat(24)),
         None,
     );
     let key = certified_key(vec![issued.cert.clone()], issued.key.clone_key()).unwrap();
     assert_eq!(
-        handshake(&key, trusting(&issued), Some((Arc::clone(&key), &issued))),
+        handshake(&key, verifier_for(&issued), Some((Arc::clone(&key), &issued))),
         "ok"
     );
 }
 
 #[test]
 fn a_valid_key_that_ring_cannot_load_is_not_blamed_on_the_certificate() {
-    let issued = req("app.test", "-newkey rsa:2112", None);
+    let issued = openssl_req("app.test", "-newkey rsa:2112", None);
     let error = explain(&certified_key(vec![issued.cert], issued.key).unwrap_err());
     assert!(error.contains("2048, 3072 or 4096 bits"), "{error}");
 }
 
 #[test]
 fn byte_order_marks_hide_no_certificate_of_a_bundle() {
-    let bundle = format!("\u{feff}{}", req("ca", "", None).pem).repeat(2);
+    let bundle = format!("\u{feff}{}", openssl_req("ca", "", None).pem).repeat(2);
     let bundle = without_byte_order_marks(bundle.as_bytes());
     assert_eq!(CertificateDer::pem_slice_iter(&bundle).flatten().count(), 2);
     PrivateKeyDer::from_pem_slice(&bundle).unwrap();

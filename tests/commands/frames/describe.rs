@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use weir_core::gossip::codec::{
-    Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, Received, Transfer, TransferKind,
+    Body, Delta, DeltaRow, Digest, DigestEntry, Frame, Grant, Interval, ReceivedInterval, Transfer, TransferKind,
 };
 use weir_core::replica::ReplicaId;
 
@@ -89,7 +89,7 @@ fn entry(entry: &DigestEntry) -> Value {
     })
 }
 
-fn received(received: &Received) -> Value {
+fn received(received: &ReceivedInterval) -> Value {
     json!({ "interval": interval(&received.interval), "complete_at": received.complete_at })
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -93,7 +93,7 @@ async fn weir(node: &Node, args: &[&str]) -> Result<String, String> {
 }
 
 async fn request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16 {
-    let mut connection = Connection::open(node.listen()).await.expect("the node listens");
+    let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
     connection
         .get(target, api_key, headers)
         .await
@@ -103,9 +103,9 @@ async fn request(node: &Node, target: &str, api_key: &str, headers: &str) -> u16
 async fn restart_all(cluster: &mut Cluster) {
     for at in 0..cluster.nodes.len() {
         cluster.nodes[at].terminate();
-        assert!(cluster.nodes[at].exited().await.success());
+        assert!(cluster.nodes[at].await_exit().await.success());
         cluster.nodes[at].start();
-        cluster.formed().await;
+        cluster.await_formed().await;
     }
 }
 
@@ -360,10 +360,10 @@ async fn runtime_limits_bans_and_reports_outlive_a_rollout_and_the_loss_of_all_n
     restart_all(&mut cluster).await;
     cluster.nodes.iter().for_each(Node::terminate);
     for node in &mut cluster.nodes {
-        node.exited().await;
+        node.await_exit().await;
     }
     cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.formed().await;
+    cluster.await_formed().await;
 
     for node in &cluster.nodes {
         let report = weir(node, &["usage", "--rule", "plan"]).await.unwrap();

@@ -63,8 +63,8 @@ async fn no_route_of_the_admin_api_and_no_line_of_a_log_has_a_secret() {
         assert!(!body.contains(SECRET), "{path}: {body}");
         assert!(path != "/v1/config" || body.contains("(redacted)"), "{body}");
     }
-    node.logged("configuration reload failed").await;
-    node.logged("\"route\":\"changed\"").await;
+    node.await_log("configuration reload failed").await;
+    node.await_log("\"route\":\"changed\"").await;
     let log = node.log();
     assert!(!log.contains(SECRET), "{log}");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{self, WINDOWS_MAX, assert_used, judge};
+use cluster_tests::cluster::bounded::{self, WINDOWS_MAX, assert_used, check_tally};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Node, binary, wait_until};
 use serde_json::Value;
 
@@ -33,21 +33,21 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
         .start()
         .await;
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 6).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 3);
 
     let said = limits(&cluster.nodes[1], &["set", "default", "5/year"])
         .await
         .unwrap();
     assert_eq!(said, "default: 5/year, active\n");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 6).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 2, "the hits before count");
 
     // The node that it was set on is replaced, and another one joins.
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
     cluster.join();
-    cluster.formed().await;
+    cluster.await_formed().await;
     cluster.nodes[0].reload();
     wait_until("the reload is counted", DEADLINE, async || {
         let applied = cluster.nodes[0]
@@ -75,7 +75,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
         );
     }
     let mut other = Client::new("other");
-    let tally = other.patient_round_robin(&cluster, &cluster.nodes, 8).await;
+    let tally = other.synced_round_robin(&cluster, &cluster.nodes, 8).await;
     assert_eq!(tally.admitted(), 5);
 
     // Amended, listed, taken back.
@@ -93,7 +93,7 @@ async fn a_limit_set_on_one_node_holds_on_all_through_restarts_joins_and_reloads
     let said = limits(&cluster.nodes[2], &["unset", "default"]).await.unwrap();
     assert_eq!(said, "default: 3/year as configured, active\n");
     let mut third = Client::new("third");
-    let tally = third.patient_round_robin(&cluster, &cluster.nodes, 8).await;
+    let tally = third.synced_round_robin(&cluster, &cluster.nodes, 8).await;
     assert_eq!(tally.admitted(), 3);
 }
 
@@ -140,7 +140,7 @@ async fn in_bounded_mode_a_changed_limit_holds_for_the_next_window_that_starts_a
         let client = format!("client of {limit}");
         let tally = Flood::new(&client, cluster.addresses(), window);
         let tally = tally.pause(Duration::from_millis(10)).run().await;
-        assert_used(judge(&cluster, &client, &tally, limit, window), limit);
+        assert_used(check_tally(&cluster, &client, &tally, limit, window), limit);
     }
 }
 
@@ -152,7 +152,7 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     for client in [&mut client, &mut other] {
         assert_eq!(
             client
-                .patient_round_robin(&cluster, &cluster.nodes, 6)
+                .synced_round_robin(&cluster, &cluster.nodes, 6)
                 .await
                 .admitted(),
             4
@@ -189,7 +189,7 @@ async fn a_client_that_is_reset_through_one_node_starts_anew_on_all_and_nobody_e
     // Old counts do not come back with a node that learns everything from its peers.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
-    cluster.formed().await;
+    cluster.await_formed().await;
     let said = limits(&cluster.nodes[0], &["reset", "default", "called support"])
         .await
         .unwrap();

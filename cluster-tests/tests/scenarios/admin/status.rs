@@ -88,7 +88,7 @@ async fn what_goes_wrong_on_one_node_is_told_by_another_until_it_is_mended() {
 async fn one_client_is_looked_up_and_a_limit_changes_for_a_time() {
     let cluster = Cluster::with_limit(3).start().await;
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 6).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 3);
 
     let shown = printed(&cluster.nodes[1], "limits show client").await;
@@ -130,9 +130,9 @@ async fn of_clients_at_their_limit_the_one_that_goes_on_asking_comes_first() {
     let cluster = Cluster::with_limit(3).nodes(2).start().await;
     for (name, denials) in [("polite", 1), ("pushy", 7), ("eager", 2)] {
         let mut client = Client::new(name);
-        client.patient_round_robin(&cluster, &cluster.nodes[..1], 3).await;
+        client.synced_round_robin(&cluster, &cluster.nodes[..1], 3).await;
         let tally = client
-            .patient_round_robin(&cluster, &cluster.nodes[1..], denials)
+            .synced_round_robin(&cluster, &cluster.nodes[1..], denials)
             .await;
         assert_eq!(tally.admitted(), 0);
     }

@@ -33,7 +33,7 @@ async fn a_joiner_adopts_the_mode_that_the_cluster_was_switched_to() {
     switch(&cluster, "gossip").await;
 
     cluster.join();
-    cluster.formed().await;
+    cluster.await_formed().await;
 
     let mut client = Client::new("client");
     assert_eq!(admitted_of_nine(&cluster, &mut client).await, 4);
@@ -53,7 +53,7 @@ async fn weir_mode_refuses_a_mode_that_does_not_exist() {
 
 /// How many of nine requests pass, each of which every node hears of before the next.
 async fn admitted_of_nine(cluster: &Cluster, client: &mut Client) -> u64 {
-    let tally = client.patient_round_robin(cluster, &cluster.nodes, 9).await;
+    let tally = client.synced_round_robin(cluster, &cluster.nodes, 9).await;
     tally.admitted()
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::host::clock;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use serde_json::Value;
@@ -45,19 +45,19 @@ impl Billing {
     async fn start_at(&mut self, second: u64) {
         let ahead = (20_000 * DAY + second) as f64 - clock::now() as f64 / 1000.0;
         for node in &mut self.cluster.nodes {
-            node.set_environment(clock::ahead_by(ahead));
+            node.set_environment(clock::skewed_env(ahead));
             let path = self.folder.path().join(node.id());
             node.change_environment("WEIR_SNAPSHOT", Some(path.display().to_string()));
             node.change_environment("WEIR_GOSSIP_KEY", Some(self.key.clone()));
             node.start();
         }
-        self.cluster.formed().await;
+        self.cluster.await_formed().await;
     }
 
     async fn stop(&mut self) {
         self.cluster.nodes.iter().for_each(Node::terminate);
         for node in &mut self.cluster.nodes {
-            assert!(node.exited().await.success());
+            assert!(node.await_exit().await.success());
         }
     }
 
@@ -69,7 +69,7 @@ impl Billing {
     async fn send(&self, client: &str, count: usize) -> usize {
         let mut admitted = 0;
         for node in self.cluster.nodes.iter().cycle().take(count) {
-            let mut connection = Connection::open(node.listen()).await.expect("the node listens");
+            let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
             admitted += usize::from(connection.get("", client, "").await.expect("it answers") == 200);
         }
         admitted
@@ -174,11 +174,11 @@ async fn the_gap_of_a_crash_outlasts_every_node_that_saw_it() {
         let node = &mut it.cluster.nodes[at];
         if node.is_started() {
             node.terminate();
-            node.exited().await;
+            node.await_exit().await;
         }
         node.change_environment("WEIR_SNAPSHOT", None);
         node.start();
-        it.cluster.formed().await;
+        it.cluster.await_formed().await;
         it.check("--rule plan", "amy=4", Some("hits of node b from"))
             .await;
     }
@@ -195,7 +195,7 @@ async fn a_renamed_rule_and_an_old_snapshot_are_gaps() {
         .await;
     it.cluster.configure(&PLAN.replace("plan", "renamed"));
     it.cluster.nodes[0].reload();
-    it.cluster.nodes[0].logged("configuration reloaded").await;
+    it.cluster.nodes[0].await_log("configuration reloaded").await;
     it.send("amy", 1).await;
     it.check("--rule renamed", "amy=1", Some("before the rule was renamed"))
         .await;
@@ -288,7 +288,7 @@ async fn a_start_with_another_identity_secret_destroys_nothing() {
     let node = &mut it.cluster.nodes[0];
     node.change_environment("WEIR_IDENTITY_SECRET", Some(secret.to_owned()));
     node.start();
-    node.ready().await;
+    node.await_ready().await;
     it.has_problem("snapshot-unreadable", true).await;
     it.send("amy", 1).await;
     it.stop().await;
@@ -327,7 +327,7 @@ async fn a_slow_reader_gets_every_row_in_order() {
         .config(&config)
         .start()
         .await;
-    let mut connection = Connection::open(cluster.nodes[0].listen()).await.unwrap();
+    let mut connection = RawConnection::open(cluster.nodes[0].listen()).await.unwrap();
     let names: Vec<_> = (0..CLIENTS).map(|at| format!("client-{at:04}")).collect();
     for name in &names {
         assert_eq!(connection.get("", name, "").await.unwrap(), 200);

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::host::clock;
 use cluster_tests::upstream::{Arrivals, NUMBER_HEADER};
 use cluster_tests::{Cluster, DEADLINE, Node, Window, binary, wait_until};
@@ -59,7 +59,7 @@ async fn traffic(address: SocketAddr, arrivals: Arrivals, requests: Requests, mu
             NUMBERS.fetch_add(1, Relaxed),
         );
         let plan = PLANS[(at + usize::from(random.random_bool(0.2))) % PLANS.len()];
-        let Ok(mut connection) = Connection::open(address).await else {
+        let Ok(mut connection) = RawConnection::open(address).await else {
             continue;
         };
         let index = {
@@ -159,7 +159,7 @@ impl Run {
                 self.change(at, &commands).await;
             }
             Step::EndPeriod => {
-                clock::at(Window::in_progress(PERIOD).next().start + SETTLING_MILLIS).await;
+                clock::wait_until_ms(Window::current(PERIOD).next().start + SETTLING_MILLIS).await;
             }
             Step::Restart => self.restart(&[at], false).await,
             Step::Crash => self.restart(&[at], true).await,
@@ -195,22 +195,22 @@ impl Run {
             }
         }
         for &at in nodes.iter().filter(|_| !is_crash) {
-            assert!(self.cluster.nodes[at].exited().await.success());
+            assert!(self.cluster.nodes[at].await_exit().await.success());
         }
         nodes.iter().for_each(|&at| self.cluster.nodes[at].start());
-        self.cluster.formed().await;
+        self.cluster.await_formed().await;
     }
 
     /// Compares an export of the node `at` with the upstream's count.
     async fn check(&mut self, at: usize, which: &str) {
         let node = &self.cluster.nodes[at];
         let (page, window, began) = wait_until("an export has the peers' counts", DEADLINE, async || {
-            let (began, mut window) = (clock::now(), Window::in_progress(PERIOD));
+            let (began, mut window) = (clock::now(), Window::current(PERIOD));
             let page = node
                 .json(&format!("/v1/usage?rule=plan&period=6s&window={which}"))
                 .await?;
             // The window must be known, and a busy machine can delay a peer's answer.
-            if window.left() == 0 || page["warnings"].to_string().contains("export again") {
+            if window.remaining_ms() == 0 || page["warnings"].to_string().contains("export again") {
                 return Err(page.to_string());
             }
             window.start -= if which == "previous" { window.length } else { 0 };

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, cluster, judge};
-use cluster_tests::host::clock::{ahead_by, at, now};
+use cluster_tests::cluster::bounded::{SKEW, WINDOWS_MAX, cluster, check_tally};
+use cluster_tests::host::clock::{skewed_env, wait_until_ms, now};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 use hyper::StatusCode;
 
@@ -14,13 +14,13 @@ const LIMIT: u64 = 100;
 async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
     cluster_tests::require!(FakeTime);
     let cluster = cluster(LIMIT, WINDOW)
-        .environment(1, ahead_by(0.2))
-        .environment(2, ahead_by(-0.2))
+        .environment(1, skewed_env(0.2))
+        .environment(2, skewed_env(-0.2))
         .start()
         .await;
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
     let tally = flood_two_windows(&cluster, window).await;
-    let _ = judge(&cluster, "client", &tally, LIMIT, window);
+    let _ = check_tally(&cluster, "client", &tally, LIMIT, window);
     let used = tally
         .windows()
         .values()
@@ -34,15 +34,15 @@ async fn clocks_that_differ_by_less_than_the_tolerated_skew_change_nothing() {
 #[tokio::test]
 async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
     cluster_tests::require!(FakeTime);
-    let mut cluster = cluster(LIMIT, WINDOW).environment(1, ahead_by(2.0)).start().await;
-    let window = Window::in_progress(WINDOW).next();
+    let mut cluster = cluster(LIMIT, WINDOW).environment(1, skewed_env(2.0)).start().await;
+    let window = Window::current(WINDOW).next();
     let tally = flood_two_windows(&cluster, window).await;
     // A node that comes back with another clock is what the rule about starts protects from, up to the skew.
     cluster.nodes[1].kill();
-    cluster.nodes[1].set_environment(ahead_by(-2.0));
+    cluster.nodes[1].set_environment(skewed_env(-2.0));
     cluster.nodes[1].start();
-    cluster.nodes[1].ready().await;
-    let after = flood_two_windows(&cluster, Window::in_progress(WINDOW).next()).await;
+    cluster.nodes[1].await_ready().await;
+    let after = flood_two_windows(&cluster, Window::current(WINDOW).next()).await;
     for (start, count) in tally.windows().iter().chain(after.windows()) {
         assert!(
             count.admitted <= 2 * LIMIT,
@@ -62,9 +62,9 @@ async fn a_clock_beyond_the_tolerated_skew_is_seen_and_breaks_no_node() {
 #[tokio::test]
 async fn a_cold_start_of_three_serves_within_twelve_seconds_on_ten_second_windows() {
     const WINDOW: Duration = Duration::from_secs(10);
-    let window = Window::in_progress(WINDOW).next();
+    let window = Window::current(WINDOW).next();
     let skew = u64::try_from(SKEW.as_millis()).expect("a short time");
-    at(window.start.saturating_sub(skew - 100)).await;
+    wait_until_ms(window.start.saturating_sub(skew - 100)).await;
     let started = now();
     let cluster = cluster(LIMIT, WINDOW).launch().await;
     let mut client = Client::new("client");

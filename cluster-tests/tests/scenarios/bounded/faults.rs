@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, judge};
-use cluster_tests::cluster::sees;
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
+use cluster_tests::cluster::await_peers;
 use cluster_tests::{Cluster, DEADLINE, Flood, Tally, Window, wait_until};
 
 const WINDOW: Duration = Duration::from_secs(6);
@@ -21,10 +21,10 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
     admitted(&cluster, "crash", LIMIT / 3).await;
     cluster.nodes[2].kill();
     cluster.nodes[2].start();
-    cluster.nodes[2].ready().await;
+    cluster.nodes[2].await_ready().await;
     let tally = load.await.expect("the load does not panic");
     // What the crashed node held is lost, and nothing else.
-    let admitted = judge(&cluster, "crash", &tally, LIMIT, window);
+    let admitted = check_tally(&cluster, "crash", &tally, LIMIT, window);
     assert!(
         admitted >= LIMIT * 6 / 10,
         "two thirds are shares of others: {admitted}"
@@ -32,7 +32,7 @@ async fn a_node_that_crashes_and_returns_in_mid_window_spends_nothing_twice() {
 
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "afterwards", window).run().await;
-    assert_used(judge(&cluster, "afterwards", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "afterwards", &tally, LIMIT, window), LIMIT);
 }
 
 #[tokio::test]
@@ -54,15 +54,15 @@ async fn partition(nodes: usize, islands: &[&[usize]]) {
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let load = tokio::spawn(flood(&cluster, "cut", window).run());
     admitted(&cluster, "cut", LIMIT / 4).await;
-    cluster.network().cut(islands);
+    cluster.network().partition(islands);
     let tally = load.await.expect("the load does not panic");
     // Every side has clients, which spend what it holds.
-    assert_used(judge(&cluster, "cut", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "cut", &tally, LIMIT, window), LIMIT);
     for island in islands {
         for &index in *island {
             let others = island.iter().filter(|other| **other != index);
             let others: Vec<&str> = others.map(|other| cluster.nodes[*other].id()).collect();
-            sees(&cluster.nodes[index], &others).await;
+            await_peers(&cluster.nodes[index], &others).await;
         }
     }
 
@@ -71,11 +71,11 @@ async fn partition(nodes: usize, islands: &[&[usize]]) {
     admitted(&cluster, "healing", LIMIT / 4).await;
     cluster.network().heal();
     let tally = load.await.expect("the load does not panic");
-    let _ = judge(&cluster, "healing", &tally, LIMIT, window);
+    let _ = check_tally(&cluster, "healing", &tally, LIMIT, window);
 
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let tally: Tally = flood(&cluster, "healed", window).run().await;
-    assert_used(judge(&cluster, "healed", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "healed", &tally, LIMIT, window), LIMIT);
 }
 
 /// Several times the limit, at all nodes, until the window is nearly over.

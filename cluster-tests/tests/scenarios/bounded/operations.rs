@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, judge};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
 use cluster_tests::{Client, Cluster, DEADLINE, Flood, Tally, Window, binary, wait_until};
 use hyper::StatusCode;
 
@@ -25,19 +25,19 @@ async fn of_two_nodes_one_keeps_its_half_when_the_other_is_lost_and_has_all_once
     let mut cluster = cluster(LIMIT, WINDOW).nodes(2).start().await;
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "both", window).await;
-    assert_used(judge(&cluster, "both", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "both", &tally, LIMIT, window), LIMIT);
 
     cluster.nodes[1].kill();
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "half", window).await;
-    assert_eq!(judge(&cluster, "half", &tally, LIMIT, window), LIMIT / 2);
+    assert_eq!(check_tally(&cluster, "half", &tally, LIMIT, window), LIMIT / 2);
 
     roster(&cluster, &["forget", "b"]).await;
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     // The lost node shares the windows that start within the skew after it was forgotten.
     let window = window.next();
     let tally = flood(&cluster, "all", window).await;
-    assert_used(judge(&cluster, "all", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "all", &tally, LIMIT, window), LIMIT);
 }
 
 /// Nobody is left to say what was spent, so nothing of the window is: nodes that start take later ones only.
@@ -46,7 +46,7 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
     const WINDOW: Duration = Duration::from_secs(10);
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
-    window.starts().await;
+    window.await_start().await;
     let mut client = Client::new("client");
     let mut tally = client.round_robin(&cluster.nodes, 60).await;
     assert_eq!(tally.admitted(), 60);
@@ -55,22 +55,22 @@ async fn a_cluster_that_is_scaled_to_zero_and_back_spends_no_window_twice() {
         node.terminate();
     }
     for node in &mut cluster.nodes {
-        assert!(node.exited().await.success());
+        assert!(node.await_exit().await.success());
     }
     for node in &mut cluster.nodes {
         node.start();
     }
     for node in &mut cluster.nodes {
-        node.ready().await;
+        node.await_ready().await;
     }
-    assert!(window.left() > 0, "the window ended while the nodes were away");
+    assert!(window.remaining_ms() > 0, "the window ended while the nodes were away");
     tally.add(flood(&cluster, "client", window).await);
-    let admitted = judge(&cluster, "client", &tally, LIMIT, window);
+    let admitted = check_tally(&cluster, "client", &tally, LIMIT, window);
     assert!(admitted >= 60, "{admitted}");
 
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await.next();
     let tally = flood(&cluster, "back", window).await;
-    assert_used(judge(&cluster, "back", &tally, LIMIT, window), LIMIT);
+    assert_used(check_tally(&cluster, "back", &tally, LIMIT, window), LIMIT);
 }
 
 /// While a crashed member may still hold rights, who joins has no share, and lives on what others grant.
@@ -79,9 +79,9 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
     let mut cluster = cluster(LIMIT, WINDOW).start().await;
     cluster.shared_window(WINDOW, WINDOWS_MAX).await;
     cluster.nodes[2].kill();
-    cluster.join().ready().await;
-    let window = Window::in_progress(WINDOW).next();
-    window.starts().await;
+    cluster.join().await_ready().await;
+    let window = Window::current(WINDOW).next();
+    window.await_start().await;
     let mut client = Client::new("joiner's");
     let what = "the joiner serves by grants";
     wait_until(what, DEADLINE, async || {
@@ -93,7 +93,7 @@ async fn a_joiner_beside_a_crashed_member_lives_on_grants_until_that_is_forgotte
     .await;
     let joiner = &cluster.nodes[3];
     assert!(
-        joiner.has_share(Window::in_progress(WINDOW)).await.is_err(),
+        joiner.has_share(Window::current(WINDOW)).await.is_err(),
         "beside a crashed member"
     );
 

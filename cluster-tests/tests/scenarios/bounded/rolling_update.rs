@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, cluster, judge};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, cluster, check_tally};
 use cluster_tests::{DEADLINE, Flood, wait_until};
 
 const WINDOW: Duration = Duration::from_secs(20);
@@ -19,18 +19,18 @@ async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses
         .clients(12)
         .pause(Duration::from_millis(160));
     let load = tokio::spawn(flood.run());
-    window.starts().await;
+    window.await_start().await;
     let before = admitted(&cluster.upstream, LIMIT / 50).await;
     for node in &mut cluster.nodes {
         node.terminate();
-        assert!(node.exited().await.success());
+        assert!(node.await_exit().await.success());
         node.start();
-        node.ready().await;
+        node.await_ready().await;
     }
     let during = cluster.upstream.count("rolling");
-    let restarts_done = window.left();
+    let restarts_done = window.remaining_ms();
     let tally = load.await.expect("the load does not panic");
-    let total = judge(&cluster, "rolling", &tally, LIMIT, window);
+    let total = check_tally(&cluster, "rolling", &tally, LIMIT, window);
     println!(
         "admitted {before} before, {during} by the last return ({restarts_done} ms before the end), {total} in all"
     );
@@ -39,7 +39,7 @@ async fn a_rolling_restart_within_one_window_neither_exceeds_the_limit_nor_loses
         total >= LIMIT * 9 / 10,
         "most of the limit outlives its holders: {total} of {LIMIT}"
     );
-    cluster.formed().await;
+    cluster.await_formed().await;
 }
 
 /// Waits until so much was admitted, and gives how much it is.

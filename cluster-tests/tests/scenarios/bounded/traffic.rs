@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, judge};
+use cluster_tests::cluster::bounded::{WINDOWS_MAX, assert_used, cluster, check_tally};
 use cluster_tests::{Client, Cluster, Flood, Tally};
 use hyper::StatusCode;
 use rand::rngs::StdRng;
@@ -81,12 +81,12 @@ async fn a_limit_of_five_over_three_nodes_admits_exactly_five_whichever_nodes_ar
     let mut window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
     for (number, order) in orders.into_iter().enumerate() {
         // No client meets the end of its window.
-        if window.left() < window.length / 2 {
+        if window.remaining_ms() < window.length / 2 {
             window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
         }
         let identity = format!("client {number}");
         let tally = sequence(&cluster, &identity, &order).await;
-        let admitted = judge(&cluster, &identity, &tally, 5, window);
+        let admitted = check_tally(&cluster, &identity, &tally, 5, window);
         assert_eq!(admitted, 5, "to {identity}, at nodes {order:?}");
     }
 }
@@ -97,7 +97,7 @@ async fn what_was_spent_elsewhere_is_denied_everywhere() {
     let cluster = cluster(5, WINDOW).start().await;
     let window = cluster.shared_window(WINDOW, WINDOWS_MAX).await;
     let tally = sequence(&cluster, "client", &[0; 5]).await;
-    assert_eq!(judge(&cluster, "client", &tally, 5, window), 5);
+    assert_eq!(check_tally(&cluster, "client", &tally, 5, window), 5);
     let mut client = Client::new("client");
     for node in &cluster.nodes {
         let answer = client.get(node).await;
@@ -126,7 +126,7 @@ async fn offer(
         .clients(clients)
         .requests(requests);
     let tally = flood.run().await;
-    judge(cluster, identity, &tally, limit, window)
+    check_tally(cluster, identity, &tally, limit, window)
 }
 
 /// One request after the other, at the nodes that `order` names.

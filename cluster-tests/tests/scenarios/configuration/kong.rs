@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster_tests::http_client::fetch;
-use cluster_tests::{Answer, Cluster, DEADLINE, Window, binary, wait_until};
+use cluster_tests::{HttpResponse, Cluster, DEADLINE, Window, binary, wait_until};
 use hyper::StatusCode;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -16,14 +16,14 @@ const CONVERTED: &str = include_str!("../../../../docs/examples/from-kong.yaml")
 const RUN: u64 = 25_000;
 
 async fn with_time_in_the_minute() {
-    let minute = Window::in_progress(Duration::from_secs(60));
-    if minute.left() < RUN {
-        minute.next().starts().await;
+    let minute = Window::current(Duration::from_secs(60));
+    if minute.remaining_ms() < RUN {
+        minute.next().await_start().await;
     }
 }
 
 /// `GET path` through the nodes in turn; before the next, every node knows of what `rule` admitted, if one is given.
-async fn ask(cluster: &Cluster, path: &str, count: usize, rule: Option<&str>) -> Vec<Answer> {
+async fn ask(cluster: &Cluster, path: &str, count: usize, rule: Option<&str>) -> Vec<HttpResponse> {
     let mut answers = Vec::new();
     let mut admitted = 0;
     for turn in 0..count {
@@ -58,14 +58,14 @@ async fn all_know(cluster: &Cluster, rule: &str, admitted: u64) {
     .await;
 }
 
-fn admitted(answers: &[Answer]) -> usize {
+fn admitted(answers: &[HttpResponse]) -> usize {
     answers
         .iter()
         .filter(|answer| answer.status == StatusCode::OK)
         .count()
 }
 
-fn field<'a>(answer: &'a Answer, name: &str) -> Option<&'a str> {
+fn field<'a>(answer: &'a HttpResponse, name: &str) -> Option<&'a str> {
     answer.headers.get(name)?.to_str().ok()
 }
 

@@ -23,7 +23,7 @@ use crate::lifecycle::shutdown::refuses;
 
 /// One node that listens where `config` says.
 async fn start(config: &Value) -> Cluster {
-    let builder = Cluster::with_limit(1).unlimited().nodes(1).listening_by_file();
+    let builder = Cluster::with_limit(1).unlimited().nodes(1).listen_from_config();
     builder.config(&config.to_string()).start().await
 }
 
@@ -67,7 +67,7 @@ async fn a_reload_adds_a_port_with_its_routes_and_one_that_is_in_use_refuses_it_
     let stranger = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
     let taken = stranger.local_addr().expect("it is bound");
     reload(&cluster, &json!({ "listen": [public, taken] }), "refused", 1).await;
-    node.logged(&format!("cannot listen on {taken}: ")).await;
+    node.await_log(&format!("cannot listen on {taken}: ")).await;
     assert_eq!(status(inner, "/inner").await, StatusCode::NO_CONTENT);
     assert_eq!(shown(node).await, both["listen"]);
     let answer = client.try_get(public).await.expect("its connection is as it was");

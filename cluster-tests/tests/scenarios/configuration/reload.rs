@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use cluster_tests::clients::load_balancer::Service;
-use cluster_tests::clients::traffic::{Kind, Traffic};
+use cluster_tests::clients::traffic::{ClientKind, Traffic};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 
 const METRIC: &str = "weir_config_reloads_total";
@@ -27,14 +27,14 @@ async fn sighup_puts_a_valid_file_in_force_and_any_other_changes_nothing() {
         "weir.yaml:2:3: limits.hide_haeders: ",
         "weir.yaml:3:13: limits.overflow: ",
     ] {
-        node.logged(error).await;
+        node.await_log(error).await;
     }
     assert_eq!(client.get(node).await.remaining(), Some(8));
 
     cluster.configure(&format!("{}sync:\n  tick: 77ms\n", headers(true)));
     reloaded(node, "refused", 2).await;
     let refusal = "changing `sync.tick` requires a restart";
-    node.logged(refusal).await;
+    node.await_log(refusal).await;
     assert_eq!(client.get(node).await.remaining(), Some(7));
 
     cluster.configure(&headers(true));
@@ -83,7 +83,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
         .args(&["--epsilon", "0"])
         .start()
         .await;
-    let service = Service::of(&cluster.nodes);
+    let service = Service::new(&cluster.nodes);
     let mut traffic = Traffic::start(3, service.endpoints());
     let (mut applied, mut refused) = (0, 0);
     while applied < RELOADS {
@@ -98,7 +98,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
             ("applied", applied)
         };
         reloaded(&cluster.nodes[0], outcome, count).await;
-        traffic.goes_on(20).await;
+        traffic.await_more(20).await;
     }
     let answered = traffic.answered();
     let seen = traffic.stop().await;
@@ -113,7 +113,7 @@ async fn no_request_fails_over_a_hundred_reloads_under_load_and_invalid_files_ch
         );
         // No connection was closed for it.
         assert!(
-            *kind == Kind::NewConnection || seen.connections() == 3,
+            *kind == ClientKind::NewConnection || seen.connections() == 3,
             "{kind:?}"
         );
     }

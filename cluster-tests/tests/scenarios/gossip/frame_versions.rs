@@ -8,22 +8,22 @@ async fn old_and_new_frame_versions_keep_one_limit_until_the_last_old_node_is_go
     speaks(&cluster, 3).await;
     // What a node of the previous release is to the others.
     cluster.join_with(&["--frame-version", "1"]);
-    cluster.formed().await;
+    cluster.await_formed().await;
     speaks(&cluster, 1).await;
 
     let mut client = Client::new("client");
-    let mixed = client.patient_round_robin(&cluster, &cluster.nodes, 12).await;
+    let mixed = client.synced_round_robin(&cluster, &cluster.nodes, 12).await;
     assert_eq!(mixed.admitted(), 12);
 
     // A rolling update: it goes, and a node of this version comes.
     cluster.nodes[2].terminate();
-    assert!(cluster.nodes[2].exited().await.success());
+    assert!(cluster.nodes[2].await_exit().await.success());
     cluster.nodes.truncate(2);
     cluster.join();
-    cluster.formed().await;
+    cluster.await_formed().await;
     speaks(&cluster, 3).await;
 
-    let rest = client.patient_round_robin(&cluster, &cluster.nodes, 24).await;
+    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 24).await;
     assert_eq!((rest.admitted(), rest.denied()), (18, 6));
     for node in &cluster.nodes {
         let refused = node.metric("weir_replication_frames_total", "refused").await;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster_tests::gossip::sender::{Stranger, flipped, huge_length, noise, truncated};
+use cluster_tests::gossip::sender::{ExternalSender, flipped, huge_length, noise, truncated};
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
 use rand::rngs::StdRng;
@@ -20,7 +20,7 @@ const BURST: usize = 20;
 async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
     let key = tempfile::NamedTempFile::new().expect("the temporary directory is writable");
     fs::write(key.path(), binary::run(&["keygen"]).stdout).expect("the file is writable");
-    let stranger = Stranger::new().await;
+    let stranger = ExternalSender::new().await;
     let seed = stranger.address().to_string();
     let flags = [
         "--gossip-key-file",
@@ -44,7 +44,7 @@ async fn a_sealed_cluster_drops_whatever_a_stranger_makes_of_its_datagrams() {
 /// Without a key anybody can write a valid envelope; what is inside must still hurt nobody.
 #[tokio::test]
 async fn garbage_in_a_valid_open_envelope_changes_nothing() {
-    let stranger = Stranger::new().await;
+    let stranger = ExternalSender::new().await;
     let seed = stranger.address().to_string();
     let mut cluster = Cluster::with_limit(30).args(&["--seed", &seed]).start().await;
 
@@ -75,7 +75,7 @@ async fn garbage_in_a_valid_open_envelope_changes_nothing() {
 /// then dropped and counted at least `drops_min` of them.
 async fn bombard(
     cluster: &mut Cluster,
-    stranger: &Stranger,
+    stranger: &ExternalSender,
     mut forge: impl FnMut(&mut StdRng) -> Vec<u8>,
     drops_min: f64,
 ) {
@@ -85,7 +85,7 @@ async fn bombard(
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .patient_round_robin(cluster, &cluster.nodes, 12)
+            .synced_round_robin(cluster, &cluster.nodes, 12)
             .await
             .admitted(),
         12
@@ -103,9 +103,9 @@ async fn bombard(
         }
     }
 
-    let rest = client.patient_round_robin(cluster, &cluster.nodes, 24).await;
+    let rest = client.synced_round_robin(cluster, &cluster.nodes, 24).await;
     assert_eq!((rest.admitted(), rest.denied()), (18, 6));
-    cluster.formed().await;
+    cluster.await_formed().await;
     for node in &mut cluster.nodes {
         assert!(node.is_running(), "node {} ended", node.id());
         assert!(

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster_tests::cluster::sees;
+use cluster_tests::cluster::await_peers;
 use cluster_tests::{Client, Cluster, DEADLINE, Node, binary, wait_until};
 use hyper::StatusCode;
 use tokio::task::JoinHandle;
@@ -59,7 +59,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
         let file = secret.file();
         cluster.join_with(&["--gossip-key-file", file.to_str().expect("a plain path")]);
     }
-    cluster.formed().await;
+    cluster.await_formed().await;
     let load = Load::start(&cluster);
     let mut client = Client::new("client");
     let mut admitted = 0;
@@ -81,12 +81,12 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
             .await;
             // In every state between two steps all hear each other.
             admitted += client
-                .patient_round_robin(&cluster, &cluster.nodes, 3)
+                .synced_round_robin(&cluster, &cluster.nodes, 3)
                 .await
                 .admitted();
         }
     }
-    let rest = client.patient_round_robin(&cluster, &cluster.nodes, 18).await;
+    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 18).await;
     assert_eq!((admitted + rest.admitted(), rest.denied()), (40, 5));
     let clients = load.stop().await;
     println!("{} clients under load", clients.len());
@@ -95,8 +95,8 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
         assert_eq!(cluster.upstream.count(identity), *admitted);
     }
     let (last, _) = clients.last().expect("some client was served");
-    cluster.settled(last).await;
-    cluster.formed().await;
+    cluster.await_count(last).await;
+    cluster.await_formed().await;
     for node in &cluster.nodes {
         let dropped = node.metric("weir_gossip_dropped_total", "").await;
         assert_eq!(dropped.expect("/metrics answers"), 0.0, "at node {}", node.id());
@@ -107,7 +107,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
     let late = late.to_str().expect("a plain path");
     cluster
         .join_with(&["--gossip-key-file", late, "--join-grace", "500ms"])
-        .ready()
+        .await_ready()
         .await;
     let member = &cluster.nodes[0];
     wait_until("the old key is refused", DEADLINE, async || {
@@ -117,7 +117,7 @@ async fn a_rotation_of_the_gossip_key_refuses_not_one_datagram() {
         }
     })
     .await;
-    sees(&cluster.nodes[3], &[] as &[&str]).await;
+    await_peers(&cluster.nodes[3], &[] as &[&str]).await;
 }
 
 /// Requests without a pause, by one client after the other, so that counts are on their way at each

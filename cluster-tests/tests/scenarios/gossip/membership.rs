@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster_tests::cluster::sees;
+use cluster_tests::cluster::await_peers;
 use cluster_tests::{Client, Cluster, DEADLINE, binary, wait_until};
 use hyper::StatusCode;
 
@@ -13,7 +13,7 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
     for client in &mut clients {
         assert_eq!(
             client
-                .patient_round_robin(&cluster, &cluster.nodes, 3)
+                .synced_round_robin(&cluster, &cluster.nodes, 3)
                 .await
                 .admitted(),
             3
@@ -22,13 +22,13 @@ async fn a_late_joiner_knows_every_count_before_it_is_ready() {
     let mut exhausted = Client::new("exhausted");
     assert_eq!(
         exhausted
-            .patient_round_robin(&cluster, &cluster.nodes, 6)
+            .synced_round_robin(&cluster, &cluster.nodes, 6)
             .await
             .admitted(),
         6
     );
 
-    cluster.join().ready().await;
+    cluster.join().await_ready().await;
 
     let joiner = &cluster.nodes[3];
     assert_eq!(exhausted.get(joiner).await.status, StatusCode::TOO_MANY_REQUESTS);
@@ -49,7 +49,7 @@ async fn a_killed_node_relearns_the_counts_and_is_not_counted_twice() {
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .patient_round_robin(&cluster, &cluster.nodes, 20)
+            .synced_round_robin(&cluster, &cluster.nodes, 20)
             .await
             .admitted(),
         20
@@ -57,7 +57,7 @@ async fn a_killed_node_relearns_the_counts_and_is_not_counted_twice() {
 
     cluster.nodes[2].kill();
     cluster.nodes[2].start();
-    cluster.nodes[2].ready().await;
+    cluster.nodes[2].await_ready().await;
 
     for (node, left) in cluster.nodes.iter().rev().zip([9, 8, 7]) {
         assert_eq!(
@@ -66,9 +66,9 @@ async fn a_killed_node_relearns_the_counts_and_is_not_counted_twice() {
             "at node {}",
             node.id()
         );
-        cluster.settled("client").await;
+        cluster.await_count("client").await;
     }
-    let rest = client.patient_round_robin(&cluster, &cluster.nodes, 20).await;
+    let rest = client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
     assert_eq!((rest.admitted(), rest.denied()), (7, 13));
     assert_eq!(cluster.upstream.count("client"), 30);
 }
@@ -79,18 +79,18 @@ async fn survivors_keep_counting_what_a_killed_node_admitted() {
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .patient_round_robin(&cluster, &cluster.nodes[2..], 8)
+            .synced_round_robin(&cluster, &cluster.nodes[2..], 8)
             .await
             .admitted(),
         8
     );
 
     cluster.nodes[2].kill();
-    sees(&cluster.nodes[0], &["b"]).await;
-    sees(&cluster.nodes[1], &["a"]).await;
+    await_peers(&cluster.nodes[0], &["b"]).await;
+    await_peers(&cluster.nodes[1], &["a"]).await;
 
     let rest = client
-        .patient_round_robin(&cluster, &cluster.nodes[..2], 10)
+        .synced_round_robin(&cluster, &cluster.nodes[..2], 10)
         .await;
     assert_eq!((rest.admitted(), rest.denied()), (4, 6));
 }
@@ -100,7 +100,7 @@ async fn a_node_of_another_cluster_is_refused_and_named() {
     let mut cluster = Cluster::with_limit(5).nodes(2).start().await;
     cluster
         .join_with(&["--cluster-id", "elsewhere", "--join-grace", "500ms"])
-        .ready()
+        .await_ready()
         .await;
     stays_outside(cluster, "wrong_cluster").await;
 }
@@ -120,7 +120,7 @@ async fn a_node_with_another_key_is_refused_and_named() {
         .await;
     cluster
         .join_with(&["--gossip-key-file", &theirs, "--join-grace", "500ms"])
-        .ready()
+        .await_ready()
         .await;
     stays_outside(cluster, "unknown_key").await;
 }
@@ -135,7 +135,7 @@ async fn an_open_node_is_refused_by_a_sealed_cluster() {
         .args(&["--gossip-key-file", key_file])
         .start()
         .await;
-    cluster.join_with(&["--join-grace", "500ms"]).ready().await;
+    cluster.join_with(&["--join-grace", "500ms"]).await_ready().await;
     stays_outside(cluster, "protection_mismatch").await;
 }
 
@@ -154,13 +154,13 @@ async fn stays_outside(mut cluster: Cluster, reason: &str) {
         })
         .await;
     }
-    sees(&cluster.nodes[0], &["b"]).await;
-    sees(&outsider, &[] as &[&str]).await;
+    await_peers(&cluster.nodes[0], &["b"]).await;
+    await_peers(&outsider, &[] as &[&str]).await;
 
     let mut client = Client::new("client");
     assert_eq!(
         client
-            .patient_round_robin(&cluster, &cluster.nodes, 7)
+            .synced_round_robin(&cluster, &cluster.nodes, 7)
             .await
             .admitted(),
         5

@@ -15,7 +15,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
     fs::write(keys.path(), &old).expect("the file is writable");
     let key_file = keys.path().to_str().expect("a plain path");
     let mut cluster = Cluster::with_limit(5)
-        .wired(21)
+        .with_proxy(21)
         .args(&["--gossip-key-file", key_file])
         .start()
         .await;
@@ -23,11 +23,11 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
     // What is in force for a while is told in full to a node that restarts.
     weir(&cluster.nodes[0], &["mode", "local"]).await;
     weir(&cluster.nodes[0], &["limits", "set", "default", "1000/year"]).await;
-    cluster.wire().record();
+    cluster.proxy().record();
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
-    cluster.formed().await;
-    let tape = cluster.wire().recorded();
+    cluster.await_formed().await;
+    let tape = cluster.proxy().take_recorded();
     weir(&cluster.nodes[1], &["mode", "gossip"]).await;
     weir(&cluster.nodes[1], &["limits", "unset", "default"]).await;
 
@@ -36,10 +36,10 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.truncate(2);
     cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.formed().await;
+    cluster.await_formed().await;
 
     for burst in tape.chunks(BURST) {
-        cluster.wire().repeat(burst).await;
+        cluster.proxy().resend(burst).await;
         for node in &cluster.nodes {
             fetch(node.admin(), "/livez").await.expect("the node answers");
         }
@@ -67,7 +67,7 @@ async fn recorded_datagrams_revive_no_setting_and_no_node_after_restarts_and_a_c
         assert_eq!(*windows, serde_json::json!(["5/year"]), "at node {}", node.id());
     }
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 12).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 12).await;
     assert_eq!(tally.admitted(), 5);
 }
 

@@ -1,7 +1,7 @@
 //! Datagram sizes, fragmentation and packet loss between real processes.
 
-use cluster_tests::cluster::sees;
-use cluster_tests::gossip::proxy::Traffic;
+use cluster_tests::cluster::await_peers;
+use cluster_tests::gossip::proxy::ProxyStats;
 use cluster_tests::{Client, Cluster};
 
 /// The size that every path of today's networks carries in one piece.
@@ -10,24 +10,24 @@ const DATAGRAM_BYTES: usize = 1_200;
 #[tokio::test]
 async fn no_datagram_of_membership_or_counts_is_longer_than_1200_bytes() {
     let traffic = traffic_of_a_joiner(&[]).await;
-    assert!(traffic.largest <= DATAGRAM_BYTES, "{traffic:?}");
+    assert!(traffic.largest_bytes <= DATAGRAM_BYTES, "{traffic:?}");
     // Rows filled their datagrams. Without a key these are 36 bytes shorter than with one.
-    assert!(traffic.largest > DATAGRAM_BYTES * 3 / 4, "{traffic:?}");
+    assert!(traffic.largest_bytes > DATAGRAM_BYTES * 3 / 4, "{traffic:?}");
 }
 
 #[tokio::test]
 async fn membership_goes_in_fragments_where_datagrams_are_set_smaller_than_what_it_says() {
     let traffic = traffic_of_a_joiner(&["--datagram-bytes", "512"]).await;
-    assert!(traffic.largest <= 512, "{traffic:?}");
+    assert!(traffic.largest_bytes <= 512, "{traffic:?}");
     let [frames, messages, fragments] = traffic.channels;
     assert!(frames > 100 && messages > 10 && fragments > 1, "{traffic:?}");
 }
 
 /// What six nodes say when a seventh joins, and has to be told of all members and of hundreds of rows.
-async fn traffic_of_a_joiner(args: &[&str]) -> Traffic {
+async fn traffic_of_a_joiner(args: &[&str]) -> ProxyStats {
     let mut cluster = Cluster::with_limit(10)
         .nodes(6)
-        .wired(1)
+        .with_proxy(1)
         .args(&["--epsilon", "0"])
         .args(args)
         .start()
@@ -37,25 +37,25 @@ async fn traffic_of_a_joiner(args: &[&str]) -> Traffic {
         assert_eq!(client.round_robin(&cluster.nodes[..1], 1).await.admitted(), 1);
     }
     cluster.join();
-    cluster.formed().await;
-    cluster.settled("client 299").await;
-    let traffic = cluster.wire().traffic();
+    cluster.await_formed().await;
+    cluster.await_count("client 299").await;
+    let traffic = cluster.proxy().stats();
     println!("{traffic:?}");
     traffic
 }
 
 #[tokio::test]
 async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
-    let mut cluster = Cluster::with_limit(100).wired(2).start().await;
-    cluster.wire().lose(0.2);
+    let mut cluster = Cluster::with_limit(100).with_proxy(2).start().await;
+    cluster.proxy().set_loss(0.2);
     let mut client = Client::new("client");
-    let lossy = client.patient_round_robin(&cluster, &cluster.nodes, 30).await;
+    let lossy = client.synced_round_robin(&cluster, &cluster.nodes, 30).await;
     assert_eq!(lossy.admitted(), 30);
 
     let [a, b, c] = [0, 1, 2].map(|index| cluster.nodes[index].gossip());
-    cluster.wire().cut_off(&[c]);
-    sees(&cluster.nodes[0], &["b"]).await;
-    sees(&cluster.nodes[2], &[] as &[&str]).await;
+    cluster.proxy().partition(&[c]);
+    await_peers(&cluster.nodes[0], &["b"]).await;
+    await_peers(&cluster.nodes[2], &[] as &[&str]).await;
     // 70 remain, and each side lets them through once.
     let near = client.round_robin(&cluster.nodes[..1], 80).await;
     let far = client.round_robin(&cluster.nodes[2..], 80).await;
@@ -65,24 +65,24 @@ async fn counts_converge_exactly_over_a_lossy_wire_and_after_a_partition() {
         "each side counts on its own"
     );
 
-    cluster.wire().cut_off(&[]);
-    cluster.formed().await;
-    cluster.settled("client").await;
+    cluster.proxy().partition(&[]);
+    cluster.await_formed().await;
+    cluster.await_count("client").await;
     let healed = client.round_robin(&cluster.nodes, 6).await;
     assert_eq!((healed.admitted(), healed.denied()), (0, 6));
 
     // Another cut elsewhere, and a node that dies and returns behind it.
-    cluster.wire().cut_off(&[a, b]);
+    cluster.proxy().partition(&[a, b]);
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
-    cluster.nodes[1].ready().await;
+    cluster.nodes[1].await_ready().await;
     let reborn = client.get(&cluster.nodes[1]).await;
     assert_eq!(reborn.remaining(), Some(0), "it has learnt from its own side");
-    cluster.wire().cut_off(&[]);
-    cluster.formed().await;
-    cluster.settled("client").await;
+    cluster.proxy().partition(&[]);
+    cluster.await_formed().await;
+    cluster.await_count("client").await;
 
-    let traffic = cluster.wire().traffic();
+    let traffic = cluster.proxy().stats();
     println!("{traffic:?}");
-    assert!(traffic.lost > 50 && traffic.cut > 50, "{traffic:?}");
+    assert!(traffic.lost > 50 && traffic.blocked > 50, "{traffic:?}");
 }

@@ -82,7 +82,7 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     let mut cluster = launch(folder.path()).await;
     let server = Server::start_at(api_server(), None).await;
     furnish(&server, cluster.upstream.address());
-    cluster.formed().await;
+    cluster.await_formed().await;
     let hosts = [0, 1].map(|node| cluster.network().host(node).address());
 
     // Requests go to the two nodes in turn.
@@ -113,10 +113,10 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     .await;
 
     // What starts while it is away goes by what the one before knew.
-    server.set_away(true);
+    server.set_down(true);
     cluster.nodes[1].kill();
     cluster.nodes[1].start();
-    cluster.formed().await;
+    cluster.await_formed().await;
     let answer = client.try_get((hosts[1], PORT).into()).await;
     assert_eq!(
         answer.expect("it is answered").status,
@@ -124,7 +124,7 @@ async fn one_limit_of_an_object_holds_over_all_nodes_and_outlives_the_api_server
     );
 
     server.put("HTTPRoute", "shop", "app", route("/moved"));
-    server.set_away(false);
+    server.set_down(false);
     for host in hosts {
         wait_until("the change is in force", DEADLINE, async || {
             // Whoever asks often is limited.
@@ -154,17 +154,17 @@ async fn pods_are_replaced_behind_a_route_without_a_request_that_fails() {
     furnish(&server, pods[0].address());
     stand_behind(&server, &addresses(&pods));
     server.delete("LimitPolicy", &Name::new("shop", "five"));
-    cluster.formed().await;
+    cluster.await_formed().await;
     let gateways = [0, 1].map(|node| (cluster.network().host(node).address(), PORT).into());
     let mut traffic = Traffic::start(2, &Endpoints::fixed(&gateways));
-    traffic.goes_on(100).await;
+    traffic.await_more(100).await;
     for _ in 0..3 {
         // The nodes hear of it when it is gone, as they do where the API server is busy.
         drop(pods.remove(0));
-        traffic.goes_on(20).await;
+        traffic.await_more(20).await;
         pods.push(Upstream::start_at(Network::TEST.into()).await);
         stand_behind(&server, &addresses(&pods));
-        traffic.goes_on(100).await;
+        traffic.await_more(100).await;
     }
     traffic.stop().await;
     let last = pods.iter().map(|pod| pod.count(Traffic::IDENTITY));
@@ -195,7 +195,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         "endpoints": [{"addresses": [green.address().ip().to_string()]}],
     });
     server.put("EndpointSlice", "shop", "green", slice);
-    cluster.formed().await;
+    cluster.await_formed().await;
     let gateway = (cluster.network().host(0).address(), PORT).into();
     let mut traffic = Traffic::start(2, &Endpoints::fixed(&[gateway]));
     for (service, pod) in [("green", &green), ("app", &blue)].repeat(3) {
@@ -213,7 +213,7 @@ async fn a_route_switches_between_services_without_a_failed_request() {
         })
         .await;
     }
-    traffic.goes_on(20).await;
+    traffic.await_more(20).await;
     traffic.stop().await;
 }
 
@@ -231,7 +231,7 @@ async fn an_invalid_file_blocks_no_change_and_an_invalid_window_is_reported() {
     let mut cluster = builder.environment(0, variables).launch().await;
     let server = Server::start_at(api_server(), None).await;
     furnish(&server, cluster.upstream.address());
-    cluster.formed().await;
+    cluster.await_formed().await;
     let node = &cluster.nodes[0];
     let reports = async |code: &str| {
         let status = node.json("/v1/status").await?.to_string();
@@ -299,7 +299,7 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
                 "WEIR_SNAPSHOT".to_owned(),
                 folder.path().join(node.id()).display().to_string(),
             );
-            for (name, value) in clock::ahead_by(day * 86_400.0 + until_noon)
+            for (name, value) in clock::skewed_env(day * 86_400.0 + until_noon)
                 .into_iter()
                 .chain([snapshot])
             {
@@ -307,7 +307,7 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
             }
             node.start();
         }
-        cluster.formed().await;
+        cluster.await_formed().await;
         for host in [0, 1, 0].map(|node| cluster.network().host(node).address()) {
             if window == "current" {
                 Client::new("client")
@@ -327,7 +327,7 @@ async fn the_previous_report_of_a_policy_outlives_a_stop_of_all_nodes() {
         }
         cluster.nodes.iter().for_each(Node::terminate);
         for node in &mut cluster.nodes {
-            node.exited().await;
+            node.await_exit().await;
         }
     }
 }

@@ -10,10 +10,10 @@
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use cluster_tests::clients::failover::total;
+use cluster_tests::clients::failover::total_hits;
 use cluster_tests::clients::traffic::Traffic;
 use cluster_tests::discovery::dns_server::NameServer;
-use cluster_tests::discovery::pods::{Family, SERVICE, Settings};
+use cluster_tests::discovery::pods::{IpFamily, SERVICE, PodSettings};
 use cluster_tests::{Client, DEADLINE, Network, Node, Pods, Window, wait_until};
 use hyper::StatusCode;
 
@@ -24,21 +24,21 @@ const MOST: Duration = Duration::from_secs(20);
 #[tokio::test]
 async fn the_name_of_an_upstream_is_found_once_resolv_conf_says_whom_to_ask() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let settings = Settings {
-        app: Some("app"),
-        ..Settings::default()
+    let settings = PodSettings {
+        upstream_host: Some("app"),
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(1, settings).await;
-    pods.names.publish("app", &[Network::TEST.into()]);
+    pods.dns.publish("app", &[Network::TEST.into()]);
     let nobody = "nameserver 10.77.0.99\noptions timeout:1 attempts:1\n";
     for former in [None, Some(nobody)] {
-        pods.names.replace_resolv_conf(former);
+        pods.dns.replace_resolv_conf(former);
         pods.start(0..1);
-        pods.all[0].ready().await;
+        pods.all[0].await_ready().await;
         let mut client = Client::new(Traffic::IDENTITY);
         let status = client.get(&pods.all[0]).await.status;
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{former:?}");
-        pods.names.write_resolv_conf();
+        pods.dns.write_resolv_conf();
         wait_until("the upstream is found", DEADLINE, async || {
             match client.get(&pods.all[0]).await.status {
                 StatusCode::OK => Ok(()),
@@ -68,14 +68,14 @@ async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
         ),
         ("a silent name server", NameServer::pause, NameServer::resume),
     ];
-    let mut pods = Pods::prepare(3, Settings::default()).await;
+    let mut pods = Pods::prepare(3, PodSettings::default()).await;
     pods.publish(0..3);
     for (trouble, begin, end) in troubles {
-        begin(&pods.names);
+        begin(&pods.dns);
         pods.start(0..3);
         let mut client = Client::new(trouble);
         for pod in &mut pods.all {
-            pod.ready().await;
+            pod.await_ready().await;
             assert_eq!(client.get(pod).await.status, StatusCode::OK, "{trouble}");
             let failed = pod.metric("weir_discovery_lookups_total", "failed").await;
             assert!(failed.as_ref().is_ok_and(|times| *times > 0.0), "{failed:?}");
@@ -86,8 +86,8 @@ async fn pods_that_can_ask_no_name_server_serve_and_meet_once_they_can() {
             let peers = pod.json("/v1/peers").await.expect("the admin API answers");
             assert!(peers["names"][0]["error"].is_string(), "{trouble}: {peers}");
         }
-        end(&pods.names);
-        let took = pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+        end(&pods.dns);
+        let took = pods.await_peers(&[0, 1, 2], Instant::now()).await;
         println!("FIGURE {trouble}: 3 pods see each other {took:.2?} after that is over");
         pods.all.iter_mut().for_each(Node::kill);
     }
@@ -99,7 +99,7 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
     cluster_tests::require!(Namespaces, DnsServer);
     let mut network = Network::with_hosts(1);
     let server = NameServer::start(&network).await;
-    network.resolve_by(&server.etc());
+    network.set_etc_dir(&server.etc_dir());
     let look_up = || {
         let ask = format!("getent ahostsv4 {SERVICE} || true");
         let output = network.host(0).output("sh", &["-c", &ask]);
@@ -115,7 +115,7 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
     assert_eq!(look_up(), ["10.77.0.11", "10.77.0.12"]);
     server.publish(SERVICE, &[ip(12)]);
     assert_eq!(look_up(), ["10.77.0.12"]);
-    server.publish_nothing(SERVICE);
+    server.publish_empty(SERVICE);
     assert_eq!(look_up(), Vec::<String>::new());
 }
 
@@ -123,23 +123,23 @@ async fn a_host_sees_the_records_of_the_moment_through_its_search_domains() {
 async fn pods_that_start_at_once_see_each_other_at_once() {
     cluster_tests::require!(Namespaces, DnsServer);
     for count in [1, 3, 10] {
-        let mut pods = Pods::prepare(count, Settings::default()).await;
+        let mut pods = Pods::prepare(count, PodSettings::default()).await;
         let all: Vec<usize> = (0..count).collect();
         pods.publish(0..count);
         let started = Instant::now();
         pods.start(0..count);
-        let took = pods.see_each_other(&all, started).await;
+        let took = pods.await_peers(&all, started).await;
         println!("FIGURE {count} pods listed at boot: see each other {took:.2?} after the first was started");
         assert!(took < MOST);
         for pod in &mut pods.all {
-            pod.ready().await;
+            pod.await_ready().await;
         }
         println!(
             "FIGURE {count} pods listed at boot: all ready after {:.2?}",
             started.elapsed()
         );
         if count > 1 {
-            let met = pods.met_after();
+            let met = pods.discovery_time();
             println!(
                 "FIGURE {count} pods listed at boot: see each other {met:.2?} after the last one listened"
             );
@@ -152,7 +152,7 @@ async fn pods_that_start_at_once_see_each_other_at_once() {
 #[tokio::test]
 async fn pods_whose_records_come_late_see_each_other_soon_after() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(3, Settings::default()).await;
+    let mut pods = Pods::prepare(3, PodSettings::default()).await;
     pods.start(0..3);
     let looked = async |pods: &Pods, times: f64| {
         for pod in &pods.all {
@@ -169,13 +169,13 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
     };
     // The fourth look is two seconds after the first.
     looked(&pods, 4.0).await;
-    pods.names.publish_nothing(SERVICE);
+    pods.dns.publish_empty(SERVICE);
     looked(&pods, 6.0).await;
     for pod in &mut pods.all {
-        pod.ready().await;
+        pod.await_ready().await;
     }
     pods.publish(0..3);
-    let took = pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    let took = pods.await_peers(&[0, 1, 2], Instant::now()).await;
     println!("FIGURE records late: 3 pods see each other {took:.2?} after their records appear");
     assert!(took < MOST);
 }
@@ -184,12 +184,12 @@ async fn pods_whose_records_come_late_see_each_other_soon_after() {
 #[tokio::test]
 async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_is_nobody() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let settings = Settings {
+    let settings = PodSettings {
         limit: 5,
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(3, settings).await;
-    pods.names.add_cache(&pods.network).await;
+    pods.dns.add_cache(&pods.network).await;
     pods.start(0..3);
     for pod in &pods.all {
         wait_until("it was told that there is nobody", DEADLINE, async || {
@@ -203,7 +203,7 @@ async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_
     pods.publish(0..3);
     let published = Instant::now();
     for pod in &mut pods.all {
-        pod.ready().await;
+        pod.await_ready().await;
     }
     println!(
         "FIGURE behind a cache: 3 pods are ready {:.2?} after their records appear",
@@ -225,12 +225,12 @@ async fn pods_have_one_limit_once_they_are_ready_though_a_cache_says_that_there_
 #[tokio::test]
 async fn islands_merge_once_dns_shows_both() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(6, Settings::default()).await;
-    pods.network.cut(&[&[0, 1, 2], &[3, 4, 5]]);
+    let mut pods = Pods::prepare(6, PodSettings::default()).await;
+    pods.network.partition(&[&[0, 1, 2], &[3, 4, 5]]);
     for island in [0..3, 3..6] {
         pods.publish(island.clone());
         pods.start(island.clone());
-        pods.see_each_other(&island.collect::<Vec<_>>(), Instant::now())
+        pods.await_peers(&island.collect::<Vec<_>>(), Instant::now())
             .await;
     }
     let mut client = Client::new("client");
@@ -239,7 +239,7 @@ async fn islands_merge_once_dns_shows_both() {
     }
     pods.publish(0..6);
     pods.network.heal();
-    let took = pods.see_each_other(&[0, 1, 2, 3, 4, 5], Instant::now()).await;
+    let took = pods.await_peers(&[0, 1, 2, 3, 4, 5], Instant::now()).await;
     println!("FIGURE islands: two clusters of 3 are one {took:.2?} after DNS shows both");
     assert!(took < MOST);
     wait_until("the counts of both are one", DEADLINE, async || {
@@ -254,16 +254,16 @@ async fn islands_merge_once_dns_shows_both() {
 #[tokio::test]
 async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(4, Settings::default()).await;
+    let mut pods = Pods::prepare(4, PodSettings::default()).await;
     pods.start(0..3);
     pods.publish(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     pods.stop(2..3).await;
     // Its address is somebody else's now, and the record is stale. Nobody was ever at the other address.
     pods.move_to_other_cluster(2);
     pods.publish(0..4);
     pods.start(2..3);
-    pods.all[2].ready().await;
+    pods.all[2].await_ready().await;
     for (pod, name) in [(2, "the stranger"), (0, "a member")] {
         wait_until("both refuse each other", DEADLINE, async || {
             let refused = pods.all[pod].metric("weir_gossip_dropped_total", "").await?;
@@ -275,25 +275,25 @@ async fn a_pod_of_another_cluster_at_a_listed_address_stays_a_stranger() {
         })
         .await;
     }
-    pods.see_each_other(&[0, 1], Instant::now()).await;
-    pods.see_each_other(&[2], Instant::now()).await;
+    pods.await_peers(&[0, 1], Instant::now()).await;
+    pods.await_peers(&[2], Instant::now()).await;
 }
 
 #[tokio::test]
 async fn the_example_of_a_headless_service_is_one_limit_for_all_pods() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(3, Settings::default()).await;
+    let mut pods = Pods::prepare(3, PodSettings::default()).await;
     let upstream = format!("http://{}", pods.upstream.address());
-    pods.follow_example("headless-service.yaml", &[("http://app:80", &upstream)]);
+    pods.use_example("headless-service.yaml", &[("http://app:80", &upstream)]);
     pods.publish(0..3);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.all {
-        pod.ready().await;
+        pod.await_ready().await;
     }
-    let minute = Window::in_progress(Duration::from_secs(60));
-    if minute.left() < 15_000 {
-        minute.next().starts().await;
+    let minute = Window::current(Duration::from_secs(60));
+    if minute.remaining_ms() < 15_000 {
+        minute.next().await_start().await;
     }
     hold_a_limit_of_five(&pods).await;
 }
@@ -309,7 +309,7 @@ async fn hold_a_limit_of_five(pods: &Pods) {
             wait_until(
                 "each pod knows the hits of all",
                 DEADLINE,
-                async || match total(pod.admin()).await? {
+                async || match total_hits(pod.admin()).await? {
                     known if known == hit.min(5) => Ok(()),
                     known => Err(format!("{} knows {known}", pod.id())),
                 },
@@ -323,21 +323,21 @@ async fn hold_a_limit_of_five(pods: &Pods) {
 #[tokio::test]
 async fn long_answers_come_over_tcp() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let mut pods = Pods::prepare(2, Settings::default()).await;
+    let mut pods = Pods::prepare(2, PodSettings::default()).await;
     let gone = (1..=250).map(|last| IpAddr::from([10, 77, 1, last]));
     let listed: Vec<IpAddr> = gone.chain(pods.addresses(&[0, 1])).collect();
-    pods.names.publish(SERVICE, &listed);
+    pods.dns.publish(SERVICE, &listed);
     pods.start(0..2);
-    pods.see_each_other(&[0, 1], Instant::now()).await;
+    pods.await_peers(&[0, 1], Instant::now()).await;
     let addresses = pods.all[0].metric("weir_discovery_addresses", "").await;
     assert_eq!(addresses, Ok(252.0));
 }
 
 /// So many pods of which DNS lists an IPv4 address and an IPv6 address, and the latter.
 async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
-    let settings = Settings {
+    let settings = PodSettings {
         gossip: "[::]:7946",
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let pods = Pods::prepare(count, settings).await;
     pods.network.add_ipv6();
@@ -347,7 +347,7 @@ async fn of_both_families(count: usize) -> (Pods, Vec<IpAddr>) {
         .map(|pod| pods.network.host(*pod).ipv6().into())
         .collect();
     let listed = [pods.addresses(&all), ipv6.clone()].concat();
-    pods.names.publish(SERVICE, &listed);
+    pods.dns.publish(SERVICE, &listed);
     (pods, ipv6)
 }
 
@@ -359,22 +359,22 @@ async fn a_lone_pod_of_both_address_families_waits_for_nobody() {
     // Longer than the test waits: a pod that takes its other address for a peer is not ready in time.
     pods.all[0].change_environment("WEIR_JOIN_GRACE", Some("5m".to_owned()));
     pods.start(0..1);
-    pods.all[0].ready().await;
+    pods.all[0].await_ready().await;
 }
 
 /// Only the SRV records know the port, and each target has to be looked up.
 #[tokio::test]
 async fn srv_records_bring_their_ports() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let settings = Settings {
+    let settings = PodSettings {
         port: 1,
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(3, settings).await;
     let targets: Vec<SocketAddr> = pods.all.iter().map(Node::gossip).collect();
-    pods.names.publish_targets(SERVICE, &targets);
+    pods.dns.publish_targets(SERVICE, &targets);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
 }
 
 /// One pod is told its IPv4 address, one its IPv6 address, and one finds out by itself; DNS lists both of each.
@@ -382,10 +382,10 @@ async fn srv_records_bring_their_ports() {
 async fn pods_of_both_address_families_are_one_cluster() {
     cluster_tests::require!(Namespaces, DnsServer);
     let (mut pods, ipv6) = of_both_families(3).await;
-    pods.tell_address(1, Some(ipv6[1]));
-    pods.tell_address(2, None);
+    pods.set_pod_ip(1, Some(ipv6[1]));
+    pods.set_pod_ip(2, None);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     let view = pods.all[0]
         .json("/v1/peers")
         .await
@@ -404,7 +404,7 @@ async fn pods_of_both_address_families_are_one_cluster() {
         wait_until(
             "each pod knows the hits of all",
             DEADLINE,
-            async || match total(pod.admin()).await? {
+            async || match total_hits(pod.admin()).await? {
                 3 => Ok(()),
                 known => Err(format!("{} knows {known}", pod.id())),
             },
@@ -416,11 +416,11 @@ async fn pods_of_both_address_families_are_one_cluster() {
 #[tokio::test]
 async fn pods_that_have_ipv6_addresses_alone_are_one_cluster_with_one_limit() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let settings = Settings {
+    let settings = PodSettings {
         limit: 5,
         gossip: "[::]:7946",
-        family: Family::Ipv6,
-        ..Settings::default()
+        family: IpFamily::Ipv6,
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(3, settings).await;
     for pod in 0..3 {
@@ -429,9 +429,9 @@ async fn pods_that_have_ipv6_addresses_alone_are_one_cluster_with_one_limit() {
     }
     pods.publish(0..3);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.all {
-        pod.ready().await;
+        pod.await_ready().await;
     }
     hold_a_limit_of_five(&pods).await;
 }

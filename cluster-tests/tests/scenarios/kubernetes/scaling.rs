@@ -8,10 +8,10 @@
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use cluster_tests::clients::failover::Caller;
+use cluster_tests::clients::failover::FailoverClient;
 use cluster_tests::clients::load_balancer::Service;
 use cluster_tests::clients::traffic::Traffic;
-use cluster_tests::discovery::pods::{SERVICE, Settings};
+use cluster_tests::discovery::pods::{SERVICE, PodSettings};
 use cluster_tests::{Client, DEADLINE, Pods, Tally, Window, wait_until};
 use hyper::StatusCode;
 use tokio::sync::watch;
@@ -48,12 +48,12 @@ async fn one_limit_holds_while_pods_come_and_go_one_by_one() {
 async fn scale(replicas: &[usize]) {
     let limit = STEP * (replicas.len() as u64 + 1);
     let most = replicas.iter().copied().max().unwrap_or_default();
-    let settings = Settings {
+    let settings = PodSettings {
         limit,
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(most, settings).await;
-    let mut caller = Caller::new(IDENTITY, &pods.all);
+    let mut caller = FailoverClient::new(IDENTITY, &pods.all);
     let upstream = pods.upstream.clone();
     let allowance = watch::Sender::new(0);
     let known = watch::Sender::new(0);
@@ -71,17 +71,17 @@ async fn scale(replicas: &[usize]) {
                 pods.stop(count..former).await;
             }
             let all: Vec<usize> = (0..count).collect();
-            let took = pods.see_each_other(&all, since).await;
+            let took = pods.await_peers(&all, since).await;
             for pod in &mut pods.all[..count] {
-                pod.ready().await;
+                pod.await_ready().await;
             }
             println!("{former} to {count} pods: see each other after {took:.2?}");
             let (_, traffic) = running.get_or_insert_with(|| {
-                let service = Service::of(&pods.all);
+                let service = Service::new(&pods.all);
                 let traffic = Traffic::start(1, service.endpoints());
                 (service, traffic)
             });
-            traffic.goes_on(20).await;
+            traffic.await_more(20).await;
             // From now on it calls through every change.
             allowance.send_modify(|allowed| *allowed += STEP);
             let mut progress = known.subscribe();
@@ -97,7 +97,7 @@ async fn scale(replicas: &[usize]) {
     };
     let call = caller.call_until_denied(last, &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.answers());
+    println!("answers {:?}", caller.responses());
     assert_eq!(caller.admitted(), limit);
     assert_eq!(upstream.count(IDENTITY), limit);
     pods.publish([]);
@@ -114,19 +114,19 @@ async fn no_count_is_lost_while_dns_flaps() {
     let limit = ROUND_HITS * rounds + 50;
     let mut pods = Pods::prepare(
         5,
-        Settings {
+        PodSettings {
             limit,
-            ..Settings::default()
+            ..PodSettings::default()
         },
     )
     .await;
     pods.publish(0..3);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.all[..3] {
-        pod.ready().await;
+        pod.await_ready().await;
     }
-    let mut caller = Caller::new(IDENTITY, &pods.all);
+    let mut caller = FailoverClient::new(IDENTITY, &pods.all);
     let upstream = pods.upstream.clone();
     let allowance = watch::Sender::new(0);
     let known = watch::Sender::new(0);
@@ -141,12 +141,12 @@ async fn no_count_is_lost_while_dns_flaps() {
         }
         println!("FIGURE DNS flapped for {:.0?}: {rounds} rounds", since.elapsed());
         pods.publish(last.iter().copied());
-        pods.see_each_other(&last, Instant::now()).await;
+        pods.await_peers(&last, Instant::now()).await;
         allowance.send_replace(u64::MAX);
     };
     let call = caller.call_until_denied(last.len(), &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.answers());
+    println!("answers {:?}", caller.responses());
     assert_eq!(caller.admitted(), limit);
 }
 
@@ -154,8 +154,8 @@ async fn no_count_is_lost_while_dns_flaps() {
 async fn flap(pods: &mut Pods, is_growing: bool) {
     for change in 0..120 {
         match change % 5 {
-            0 => pods.names.publish(SERVICE, &[]),
-            1 => pods.names.publish_nothing(SERVICE),
+            0 => pods.dns.publish(SERVICE, &[]),
+            1 => pods.dns.publish_empty(SERVICE),
             2 => pods.publish([change % 3]),
             3 => pods.publish([4, 3]),
             _ => pods.publish(0..5),
@@ -181,12 +181,12 @@ async fn replace_all(pods: &mut Pods, service: &Service, traffic: &mut Traffic) 
         let new = old + 3;
         pods.publish(old..=new);
         pods.start(new..new + 1);
-        pods.all[new].ready().await;
-        service.settles(new, true).await;
-        traffic.goes_on(50).await;
+        pods.all[new].await_ready().await;
+        service.await_readiness(new, true).await;
+        traffic.await_more(50).await;
         pods.publish(old + 1..=new);
         pods.stop(old..old + 1).await;
-        traffic.is_well();
+        traffic.assert_no_failure();
     }
 }
 
@@ -196,15 +196,15 @@ async fn a_rolling_update_in_gossip_mode_loses_no_request_and_no_count() {
     let limit = 300;
     let mut pods = Pods::prepare(
         6,
-        Settings {
+        PodSettings {
             limit,
-            ..Settings::default()
+            ..PodSettings::default()
         },
     )
     .await;
     let service = begin(&mut pods).await;
     let mut traffic = Traffic::start(2, service.endpoints());
-    let mut caller = Caller::new(IDENTITY, &pods.all);
+    let mut caller = FailoverClient::new(IDENTITY, &pods.all);
     let upstream = pods.upstream.clone();
     let allowance = watch::Sender::new(limit - 50);
     let known = watch::Sender::new(0);
@@ -214,7 +214,7 @@ async fn a_rolling_update_in_gossip_mode_loses_no_request_and_no_count() {
     };
     let call = caller.call_until_denied(3, &upstream, allowance.subscribe(), &known);
     tokio::join!(script, call);
-    println!("answers {:?}", caller.answers());
+    println!("answers {:?}", caller.responses());
     assert_eq!(caller.admitted(), limit);
     assert_eq!(upstream.count(IDENTITY), limit);
     ends_well(&pods, traffic).await;
@@ -233,10 +233,10 @@ async fn three_pods_become_ten_in_bounded_mode_and_lose_no_request_and_exceed_no
         pods.publish(0..10);
         pods.start(3..10);
         for new in 3..10 {
-            pods.all[new].ready().await;
-            service.settles(new, true).await;
+            pods.all[new].await_ready().await;
+            service.await_readiness(new, true).await;
         }
-        traffic.goes_on(50).await;
+        traffic.await_more(50).await;
     })
     .await;
 }
@@ -245,11 +245,11 @@ async fn three_pods_become_ten_in_bounded_mode_and_lose_no_request_and_exceed_no
 /// window, and others send without a break.
 async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &Service, &mut Traffic)) {
     let limit = 30;
-    let settings = Settings {
+    let settings = PodSettings {
         limit,
         period: "5s",
         mode: "bounded",
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(hosts, settings).await;
     let service = begin(&mut pods).await;
@@ -261,7 +261,7 @@ async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &Servi
         // What a busy machine has left is for the client with the limit.
         ends_well(&pods, traffic).await;
         // The first window that those that are there now have among themselves.
-        let first = Window::in_progress(PERIOD).next().start;
+        let first = Window::current(PERIOD).next().start;
         wait_until(
             "the limit is used up in two windows",
             DEADLINE,
@@ -285,7 +285,7 @@ async fn change_bounded(hosts: usize, change: impl AsyncFnOnce(&mut Pods, &Servi
     tokio::join!(script, call(), call(), call(), call());
     let tally = tally.into_inner();
     println!("by window: {:?}", tally.windows());
-    assert!(tally.other().is_empty(), "{:?}", tally.other());
+    assert!(tally.unexpected().is_empty(), "{:?}", tally.unexpected());
     let most = tally.windows().values().map(|count| count.admitted).max();
     assert!(
         most <= Some(limit),
@@ -305,19 +305,19 @@ fn used_since(tally: &Tally, first: u64, limit: u64) -> usize {
 #[tokio::test]
 async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
     cluster_tests::require!(Namespaces, DnsServer);
-    let settings = Settings {
+    let settings = PodSettings {
         limit: 10,
         period: "5s",
         mode: "bounded",
-        ..Settings::default()
+        ..PodSettings::default()
     };
     let mut pods = Pods::prepare(2, settings).await;
     pods.start(0..1);
     // The join grace is over: nobody is waited for any more.
-    pods.all[0].ready().await;
+    pods.all[0].await_ready().await;
     // The first window that it was there for from the start: of the one before it has no share in any case.
     wait_until("it waits for another node", DEADLINE, async || {
-        let share = pods.all[0].has_share(Window::in_progress(PERIOD)).await;
+        let share = pods.all[0].has_share(Window::current(PERIOD)).await;
         match share {
             Err(why) if why.contains("1 of the 2 nodes") => Ok(()),
             other => Err(format!("{other:?}")),
@@ -336,11 +336,11 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
         }
     })
     .await;
-    assert!(pods.all[0].has_share(Window::in_progress(PERIOD)).await.is_err());
+    assert!(pods.all[0].has_share(Window::current(PERIOD)).await.is_err());
 
     pods.publish(0..1);
     wait_until("it is alone, and founds", DEADLINE, async || {
-        pods.all[0].has_share(Window::in_progress(PERIOD)).await
+        pods.all[0].has_share(Window::current(PERIOD)).await
     })
     .await;
     assert_eq!(client.get(&pods.all[0]).await.status, StatusCode::OK);
@@ -350,16 +350,16 @@ async fn no_bounded_pod_founds_a_cluster_alone_before_dns_shows_it_alone() {
 async fn begin(pods: &mut Pods) -> Service {
     pods.publish(0..3);
     pods.start(0..3);
-    pods.see_each_other(&[0, 1, 2], Instant::now()).await;
+    pods.await_peers(&[0, 1, 2], Instant::now()).await;
     for pod in &mut pods.all[..3] {
-        pod.ready().await;
+        pod.await_ready().await;
     }
-    Service::of(&pods.all)
+    Service::new(&pods.all)
 }
 
 /// Stops the clients once they were a load, and holds what they saw against what came upstream.
 async fn ends_well(pods: &Pods, mut traffic: Traffic) {
-    traffic.amounts_to(170).await;
+    traffic.await_total(170).await;
     let answered: u64 = traffic.stop().await.iter().map(|(_, seen)| seen.answered()).sum();
     println!("FIGURE pods changed under load: {answered} requests, 0 failed");
     assert_eq!(pods.upstream.count(Traffic::IDENTITY), answered);

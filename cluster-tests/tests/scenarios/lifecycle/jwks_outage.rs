@@ -70,6 +70,6 @@ async fn a_node_without_signing_keys_is_not_ready_while_a_peer_has_them() {
 
     // With no node left that has the keys, serving the other routes is better than serving nothing.
     cluster.nodes[..2].iter().for_each(Node::terminate);
-    cluster.nodes[2].ready().await;
-    cluster.join().ready().await;
+    cluster.nodes[2].await_ready().await;
+    cluster.join().await_ready().await;
 }

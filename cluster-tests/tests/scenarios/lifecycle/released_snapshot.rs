@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::host::clock;
 use cluster_tests::{Cluster, Node, binary};
 
@@ -12,7 +12,7 @@ const WRITTEN_AT: u64 = 1_798_548_120_933;
 
 /// Returns the number of requests that `node` admits before the first denial.
 async fn remaining(node: &Node, route: &str, client: &str) -> u32 {
-    let mut connection = Connection::open(node.listen()).await.expect("the node listens");
+    let mut connection = RawConnection::open(node.listen()).await.expect("the node listens");
     for admitted in 0..50 {
         match connection.get(route, client, "").await.expect("the node answers") {
             200 => {}
@@ -32,7 +32,7 @@ async fn restore(released: &Path, folder: &Path, written_at: u64) -> Cluster {
     for file in ["snapshot", "snapshot.clients"] {
         fs::copy(released.join(file), folder.join(file)).expect("the file can be copied");
     }
-    let mut environment = clock::ahead_by((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
+    let mut environment = clock::skewed_env((written_at as f64 - clock::now() as f64) / 1000.0 + 60.0);
     environment.push((
         "WEIR_SNAPSHOT".to_owned(),
         folder.join("snapshot").display().to_string(),
@@ -76,9 +76,9 @@ async fn the_current_and_the_previous_report_of_0_4_0_open_whole() {
             assert_eq!(output.status.code(), Some(3), "0.4.0 did not record its gaps");
         }
         node.terminate();
-        node.exited().await;
+        node.await_exit().await;
         node.start();
-        node.ready().await;
+        node.await_ready().await;
     }
 }
 

@@ -2,7 +2,7 @@
 
 use cluster_tests::Cluster;
 use cluster_tests::clients::load_balancer::Service;
-use cluster_tests::clients::traffic::{Kind, Traffic};
+use cluster_tests::clients::traffic::{ClientKind, Traffic};
 
 const RESTARTS: usize = 20;
 
@@ -12,22 +12,22 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
     // Sixteen probes long: the other half is for those that are connected.
     let builder = Cluster::with_limit(100_000_000).drain_delay("1600ms");
     let mut cluster = builder.start().await;
-    let service = Service::of(&cluster.nodes);
+    let service = Service::new(&cluster.nodes);
     let mut traffic = Traffic::start(4, service.endpoints());
     for restart in 0..RESTARTS {
-        traffic.goes_on(50).await;
+        traffic.await_more(50).await;
         let index = restart % cluster.nodes.len();
         let node = &mut cluster.nodes[index];
         node.terminate();
-        service.settles(index, false).await;
-        assert!(node.exited().await.success());
+        service.await_readiness(index, false).await;
+        assert!(node.await_exit().await.success());
         node.start();
-        node.ready().await;
-        service.settles(index, true).await;
-        traffic.is_well();
+        node.await_ready().await;
+        service.await_readiness(index, true).await;
+        traffic.assert_no_failure();
     }
-    traffic.goes_on(50).await;
-    traffic.amounts_to(1_700).await;
+    traffic.await_more(50).await;
+    traffic.await_total(1_700).await;
     let answered = traffic.answered();
     let seen = traffic.stop().await;
     println!("{RESTARTS} rolling restarts under load: {answered} requests answered, 0 failed");
@@ -43,7 +43,7 @@ async fn no_request_fails_over_twenty_rolling_restarts_under_load() {
     // Each was admitted once.
     assert_eq!(cluster.upstream.count(Traffic::IDENTITY), all);
     // Those who keep connections were sent away by each restart of their node, and by nothing else.
-    for (kind, seen) in seen.iter().filter(|(kind, _)| *kind != Kind::NewConnection) {
+    for (kind, seen) in seen.iter().filter(|(kind, _)| *kind != ClientKind::NewConnection) {
         let most = u64::try_from(4 + 4 * RESTARTS).expect("a small number");
         assert!((8..=most).contains(&seen.connections()), "{kind:?}");
     }

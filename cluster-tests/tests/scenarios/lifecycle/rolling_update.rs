@@ -1,6 +1,6 @@
 //! Three processes are replaced one after the other while a client keeps calling.
 
-use cluster_tests::clients::failover::{Caller, is_ready, total};
+use cluster_tests::clients::failover::{FailoverClient, is_ready, total_hits};
 use cluster_tests::{Client, Cluster, DEADLINE, Node, wait_until};
 use hyper::StatusCode;
 use tokio::sync::watch;
@@ -16,11 +16,11 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
     let mut cluster = Cluster::with_limit(LIMIT).args(&["--epsilon", "0"]).start().await;
     let allowance = watch::Sender::new(LIMIT / 4);
     let known = watch::Sender::new(0);
-    let mut caller = Caller::new(IDENTITY, &cluster.nodes);
+    let mut caller = FailoverClient::new(IDENTITY, &cluster.nodes);
     let replace_all = async {
         for (step, node) in (2..).zip(&mut cluster.nodes) {
             node.terminate();
-            assert!(node.exited().await.success());
+            assert!(node.await_exit().await.success());
             // The others carry on while it is away.
             let used = *known.borrow();
             allowance.send_modify(|allowed| *allowed += 10);
@@ -39,19 +39,19 @@ async fn a_rolling_update_loses_no_count_and_no_request() {
 
     println!(
         "answers {:?}, turned away {} times",
-        caller.answers(),
-        caller.turned_away()
+        caller.responses(),
+        caller.failovers()
     );
     assert_eq!(caller.admitted(), LIMIT);
     // A request that broke before its answer was never admitted either.
     assert_eq!(cluster.upstream.count(IDENTITY), LIMIT);
     assert!(
-        caller.turned_away() >= 9,
+        caller.failovers() >= 9,
         "each third of ten calls met a node that was away"
     );
-    cluster.formed().await;
-    cluster.settled(IDENTITY).await;
-    let node_ids: Vec<&str> = caller.answers().keys().map(|(node, _)| node.as_str()).collect();
+    cluster.await_formed().await;
+    cluster.await_count(IDENTITY).await;
+    let node_ids: Vec<&str> = caller.responses().keys().map(|(node, _)| node.as_str()).collect();
     assert_eq!(
         node_ids,
         ["a", "a", "b", "b", "c", "c"],
@@ -67,7 +67,7 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
         .start()
         .await;
     let mut client = Client::new(IDENTITY);
-    let first = client.patient_round_robin(&cluster, &cluster.nodes, 20).await;
+    let first = client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
     assert_eq!(first.admitted(), 20);
 
     cluster.nodes[2].kill();
@@ -97,7 +97,7 @@ async fn a_restarted_node_is_not_ready_before_a_peer_has_told_it_the_counts() {
 
 /// Waits until `node` is ready; it then knows at least `known` hits, at its very first "ready".
 async fn ready_with(node: &mut Node, known: u64) {
-    node.ready().await;
-    let total = total(node.admin()).await.expect("the admin API answers");
+    node.await_ready().await;
+    let total = total_hits(node.admin()).await.expect("the admin API answers");
     assert!(total >= known, "ready with {total} of {known} hits");
 }

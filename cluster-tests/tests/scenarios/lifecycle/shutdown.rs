@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cluster_tests::cluster::sees;
+use cluster_tests::cluster::await_peers;
 use cluster_tests::http_client::fetch;
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
 use hyper::StatusCode;
@@ -40,7 +40,7 @@ async fn sigterm_loses_no_request_in_flight() {
         let answer = request.expect("the client ran").expect("an answer comes");
         assert_eq!(answer.status, StatusCode::OK);
     }
-    assert!(cluster.nodes[1].exited().await.success());
+    assert!(cluster.nodes[1].await_exit().await.success());
 }
 
 /// The delay is longer than any test: only the second signal ends it.
@@ -69,11 +69,11 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
         }
     }
     cluster.nodes[0].terminate();
-    assert!(cluster.nodes[0].exited().await.success());
+    assert!(cluster.nodes[0].await_exit().await.success());
 
     // A person who stops it does not wait.
     cluster.nodes[1].interrupt();
-    assert!(cluster.nodes[1].exited().await.success());
+    assert!(cluster.nodes[1].await_exit().await.success());
 }
 
 /// Two hits a client are below what a node publishes of a limit of 1,000 while it is far, so that only
@@ -82,9 +82,9 @@ async fn a_node_that_is_to_stop_serves_on_until_load_balancers_know_or_it_is_tol
 async fn a_node_that_leaves_hands_over_every_count() {
     // In windows of an hour or more, small counts are sent after five seconds anyway.
     let mut cluster = Cluster::with_limit(1_000).limit(1_000, "30m").start().await;
-    let window = Window::in_progress(Duration::from_secs(30 * 60));
-    if window.left() < 60_000 {
-        window.next().starts().await;
+    let window = Window::current(Duration::from_secs(30 * 60));
+    if window.remaining_ms() < 60_000 {
+        window.next().await_start().await;
     }
     let mut clients: Vec<Client> = (0..200).map(|n| Client::new(format!("client {n}"))).collect();
     for client in &mut clients {
@@ -101,7 +101,7 @@ async fn a_node_that_leaves_hands_over_every_count() {
     );
 
     cluster.nodes[2].terminate();
-    assert!(cluster.nodes[2].exited().await.success());
+    assert!(cluster.nodes[2].await_exit().await.success());
 
     for client in &mut clients {
         assert_eq!(
@@ -124,9 +124,9 @@ async fn a_node_that_leaves_hands_over_every_count() {
 async fn a_node_that_left_is_no_longer_a_live_peer() {
     let mut cluster = Cluster::with_limit(5).start().await;
     cluster.nodes[2].terminate();
-    assert!(cluster.nodes[2].exited().await.success());
-    sees(&cluster.nodes[0], &["b"]).await;
-    sees(&cluster.nodes[1], &["a"]).await;
+    assert!(cluster.nodes[2].await_exit().await.success());
+    await_peers(&cluster.nodes[0], &["b"]).await;
+    await_peers(&cluster.nodes[1], &["a"]).await;
 }
 
 #[tokio::test]
@@ -142,10 +142,10 @@ async fn restarting_every_node_under_load_loses_no_request_and_no_count() {
         cluster.nodes[index].terminate();
         refuses(cluster.nodes[index].listen()).await;
         cluster.upstream.release();
-        assert!(cluster.nodes[index].exited().await.success());
+        assert!(cluster.nodes[index].await_exit().await.success());
 
         cluster.nodes[index].start();
-        cluster.formed().await;
+        cluster.await_formed().await;
         load.put_back(index).await;
     }
     let admitted = load.stop().await;

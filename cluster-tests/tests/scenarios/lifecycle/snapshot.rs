@@ -41,7 +41,7 @@ async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_l
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = keeping(folder.path(), "gossip").await;
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 3).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 3).await;
     assert_eq!(tally.admitted(), 3);
     let admin = cluster.nodes[0].admin().to_string();
     let set = move || binary::run(&["limits", "set", "default", "7/year", "--admin", &admin]);
@@ -57,14 +57,14 @@ async fn a_quota_outlives_the_death_of_all_nodes_at_once_and_so_does_a_changed_l
     bytes[middle] ^= 1;
     fs::write(&damaged, bytes).unwrap();
     cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.formed().await;
+    cluster.await_formed().await;
     assert!(
         cluster.nodes[1].log().contains("failed to load the snapshot"),
         "{}",
         cluster.nodes[1].log()
     );
-    cluster.settled("client").await;
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 9).await;
+    cluster.await_count("client").await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 9).await;
     assert_eq!(tally.admitted(), 4, "7 less 3");
     assert_eq!(cluster.upstream.count("client"), 7);
 }
@@ -84,14 +84,14 @@ async fn a_billing_period_is_replicated_changed_reset_and_restored() {
     limits(&cluster.nodes[0], &["set", "default", LIMIT]).await;
     assert!(limits(&cluster.nodes[1], &["list"]).await.contains(LIMIT));
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 3).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 3).await;
     assert_eq!(tally.admitted(), 3);
     kept(&cluster.nodes).await;
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.formed().await;
-    cluster.settled("client").await;
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 6).await;
+    cluster.await_formed().await;
+    cluster.await_count("client").await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 1);
     let reset = limits(&cluster.nodes[2], &["reset", "default", "client"]).await;
     assert_eq!(reset, format!("default: reset; 4 of {LIMIT} remaining\n"));
@@ -109,9 +109,9 @@ async fn in_bounded_mode_a_billing_period_admits_exactly_its_limit() {
         .await;
     cluster.join();
     cluster.join();
-    cluster.formed().await;
+    cluster.await_formed().await;
     let tally = Client::new("client")
-        .patient_round_robin(&cluster, &cluster.nodes, 15)
+        .synced_round_robin(&cluster, &cluster.nodes, 15)
         .await;
     assert_eq!(tally.admitted(), 9);
 }
@@ -125,10 +125,10 @@ async fn a_stop_in_good_order_keeps_the_last_hit_and_in_local_mode_each_node_its
     assert_eq!(tally.admitted(), 12);
     cluster.nodes.iter().for_each(Node::terminate);
     for node in &mut cluster.nodes {
-        assert!(node.exited().await.success());
+        assert!(node.await_exit().await.success());
     }
     cluster.nodes.iter_mut().for_each(Node::start);
-    cluster.formed().await;
+    cluster.await_formed().await;
     let tally = client.round_robin(&cluster.nodes, 9).await;
     assert_eq!(tally.admitted(), 3, "one more on each of three nodes");
 }
@@ -152,7 +152,7 @@ async fn in_bounded_mode_rights_that_were_spent_before_a_crash_stay_spent() {
         kept(&cluster.nodes).await;
         cluster.nodes[0].kill();
         cluster.nodes[0].start();
-        cluster.nodes[0].ready().await;
+        cluster.nodes[0].await_ready().await;
     }
     assert_eq!(cluster.upstream.count("client"), 10);
 }

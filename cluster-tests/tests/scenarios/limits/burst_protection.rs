@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::{Cluster, DEADLINE, Node, wait_until};
 
 /// Waits for a finding of `weir status` on `node` whose problem contains `text`.
@@ -36,20 +36,20 @@ async fn degraded_links(node: &Node, label: &str, expected: f64) {
 
 #[tokio::test]
 async fn one_blocked_link_is_reported_by_every_node_until_it_is_open_again() {
-    let cluster = Cluster::with_limit(10).wired(1).start().await;
+    let cluster = Cluster::with_limit(10).with_proxy(1).start().await;
     cluster
-        .wire()
+        .proxy()
         .block(Some([0, 1].map(|node| cluster.nodes[node].gossip())));
     finds(&cluster.nodes[2], "unreachable", "a cannot reach b").await;
     degraded_links(&cluster.nodes[1], r#"peer="a",reason="unreachable""#, 1.0).await;
-    cluster.wire().block(None);
+    cluster.proxy().block(None);
     degraded_links(&cluster.nodes[1], "", 0.0).await;
 }
 
 #[tokio::test]
 async fn dropped_large_datagrams_are_reported() {
-    let cluster = Cluster::with_limit(10).nodes(2).wired(1).start().await;
-    cluster.wire().limit_size(1_000);
+    let cluster = Cluster::with_limit(10).nodes(2).with_proxy(1).start().await;
+    cluster.proxy().limit_size(1_000);
     finds(&cluster.nodes[0], "large-datagrams-dropped", "from a to b").await;
 }
 
@@ -57,13 +57,13 @@ async fn dropped_large_datagrams_are_reported() {
 async fn a_wait_below_the_round_trip_time_is_reported() {
     let cluster = Cluster::with_limit(10)
         .nodes(2)
-        .wired(1)
+        .with_proxy(1)
         .args(&["--confirmation-wait", "50ms"])
         .start()
         .await;
-    cluster.wire().set_weather(Weather {
-        distance: Duration::from_millis(80),
-        ..Weather::default()
+    cluster.proxy().set_impairment(Impairment {
+        latency: Duration::from_millis(80),
+        ..Impairment::default()
     });
     finds(
         &cluster.nodes[0],
@@ -77,7 +77,7 @@ async fn a_wait_below_the_round_trip_time_is_reported() {
 async fn a_peer_without_leases_is_reported_and_gets_no_lease_frames() {
     let mut cluster = Cluster::with_limit(10).nodes(2).start().await;
     cluster.join_with(&["--frame-version", "4"]);
-    cluster.formed().await;
+    cluster.await_formed().await;
     finds(
         &cluster.nodes[2],
         "old-frame-version",

@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicU16;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use cluster_tests::clients::raw_connection::Connection;
-use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::clients::raw_connection::RawConnection;
+use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::host::clock;
 use cluster_tests::{Cluster, DEADLINE, Node, binary, wait_until};
 use futures_util::future::join_all;
@@ -104,8 +104,8 @@ async fn start(rules: &str) -> (Cluster, Vec<Listeners>) {
     };
     let routes = names.map(route).collect::<std::collections::BTreeSet<_>>();
     let config = format!("{CONFIG}{rules}routes: [{}]", Vec::from_iter(routes).join(", "));
-    let builder = Cluster::with_limit(1).unlimited().listening_by_file().workers(1);
-    let cluster = builder.wired(1).config(&config).start().await;
+    let builder = Cluster::with_limit(1).unlimited().listen_from_config().workers(1);
+    let cluster = builder.with_proxy(1).config(&config).start().await;
     let nodes = join_all(cluster.nodes.iter().map(listeners)).await;
     (cluster, nodes)
 }
@@ -131,7 +131,7 @@ async fn ask(entry: Entry, node: &Listeners, rule: &str, client: &str) -> u16 {
         Entry::Check => (node[2], format!("v1/check?rule={rule}&queue=true&{facts}"), token),
         Entry::LimitInCall => (node[2], format!("v1/check?name=n&limit=10/year&{facts}"), token),
     };
-    let mut connection = Connection::open(address).await.expect("the node listens");
+    let mut connection = RawConnection::open(address).await.expect("the node listens");
     connection
         .get(&target, client, &headers)
         .await
@@ -152,7 +152,7 @@ async fn decides_alike(cluster: &Cluster, nodes: &[Listeners], fault: &str) {
                 .ok_or(format!("{entry:?}, {rule}, {network}: {statuses:?}"))
         };
         let table = async |_: &str| join_all(TABLE.iter().map(&row)).await.into_iter().collect();
-        cluster.passes(fault, 1, table).await;
+        cluster.run_trials(fault, 1, table).await;
     }
     for entry in [
         Entry::Gateway,
@@ -167,7 +167,7 @@ async fn decides_alike(cluster: &Cluster, nodes: &[Listeners], fault: &str) {
             let is_right = (count(200), count(429)) == (10, 35);
             is_right.then_some(()).ok_or(format!("{entry:?}: {statuses:?}"))
         };
-        cluster.passes(fault, 1, burst).await;
+        cluster.run_trials(fault, 1, burst).await;
     }
 }
 
@@ -192,9 +192,9 @@ async fn finds(node: &Node, code: &str) {
 async fn all_entry_points_decide_alike_nearby_between_regions_after_a_crash_and_in_a_partition() {
     let (mut cluster, nodes) = start("").await;
     decides_alike(&cluster, &nodes, "no fault").await;
-    cluster.wire().set_weather(Weather {
-        distance: Duration::from_millis(20),
-        ..Weather::default()
+    cluster.proxy().set_impairment(Impairment {
+        latency: Duration::from_millis(20),
+        ..Impairment::default()
     });
     decides_alike(&cluster, &nodes, "40 ms apart").await;
     let codes = codes(&cluster.nodes[0]).await.unwrap();
@@ -206,7 +206,7 @@ async fn all_entry_points_decide_alike_nearby_between_regions_after_a_crash_and_
     cluster.nodes[2].kill();
     finds(&cluster.nodes[0], "node-silent").await;
     decides_alike(&cluster, &nodes[..2], "a crashed node").await;
-    cluster.wire().cut_off(&[cluster.nodes[0].gossip()]);
+    cluster.proxy().partition(&[cluster.nodes[0].gossip()]);
     finds(&cluster.nodes[0], "alone").await;
     decides_alike(&cluster, &nodes[..1], "a partition").await;
 }
@@ -218,7 +218,7 @@ async fn a_limit_that_an_entry_point_cannot_enforce_is_a_finding() {
     finds(node, "forward-auth-incomplete").await;
     assert_eq!(ask(Entry::ForwardAuth, &nodes[0], "cost", "10.0.0.1").await, 200);
     finds(node, "concurrency-not-enforced").await;
-    let mut connection = Connection::open(nodes[0][2]).await.unwrap();
+    let mut connection = RawConnection::open(nodes[0][2]).await.unwrap();
     let token = "authorization: Bearer a-token-for-this-test\r\n";
     assert_eq!(
         connection.get("v1/check?rule=fallback", "", token).await.unwrap(),
@@ -235,14 +235,14 @@ async fn a_limit_that_an_entry_point_cannot_enforce_is_a_finding() {
 #[tokio::test]
 async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
     let (cluster, nodes) = start("").await;
-    cluster.wire().set_weather(Weather {
-        distance: Duration::from_millis(60),
-        ..Weather::default()
+    cluster.proxy().set_impairment(Impairment {
+        latency: Duration::from_millis(60),
+        ..Impairment::default()
     });
     let burst = async |_: &str| {
         let target = format!("v1/check?name=n&limit=2/second&key={}", new_client("10.0"));
         let check = async |node: &Listeners| {
-            let mut connection = Connection::open(node[2]).await.unwrap();
+            let mut connection = RawConnection::open(node[2]).await.unwrap();
             connection
                 .get(&target, "", "authorization: Bearer a-token-for-this-test\r\n")
                 .await
@@ -256,7 +256,7 @@ async fn a_limit_in_the_call_holds_for_checks_that_wait_into_the_next_window() {
         let is_right = (1..=2 * (clock::now() / 1000 - first + 1)).contains(&admitted);
         is_right.then_some(()).ok_or(format!("{statuses:?}"))
     };
-    cluster.passes("rollover", 3, burst).await;
+    cluster.run_trials("rollover", 3, burst).await;
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use cluster_tests::clients::probes::{self, BAN_RULE, take_exactly};
-use cluster_tests::clients::raw_connection::Connection;
+use cluster_tests::clients::raw_connection::RawConnection;
 use cluster_tests::upstream::DELAY_HEADER;
 use cluster_tests::{Cluster, DEADLINE, binary, wait_until};
 use futures_util::future::join_all;
@@ -24,7 +24,7 @@ async fn burst(nodes: &[SocketAddr], identity: &str, headers: &str, requests: us
         .iter()
         .cycle()
         .take(requests)
-        .map(|node| Connection::open(*node));
+        .map(|node| RawConnection::open(*node));
     let connections = join_all(connections).await.into_iter();
     let statuses = connections.map(async |connection| connection?.get(ROUTE, identity, headers).await);
     let statuses: Result<Vec<_>, _> = join_all(statuses).await.into_iter().collect();
@@ -44,7 +44,7 @@ fn check(is_right: bool, seen: String) -> Result<(), String> {
 async fn a_bucket_admits_its_burst_once_in_the_cluster() {
     let cluster = start("rate: 1/hour, burst: 10", "").await;
     cluster
-        .passes("bucket", 3, async |identity| {
+        .run_trials("bucket", 3, async |identity| {
             let admitted = burst(&cluster.addresses(), identity, "", 45, 200).await;
             check(
                 admitted == 10,
@@ -58,7 +58,7 @@ async fn a_bucket_admits_its_burst_once_in_the_cluster() {
 async fn a_queue_paces_the_requests_of_all_nodes_to_one_rate() {
     let cluster = start("rate: 20/second, burst: 1, queue: {wait: 25s}", "").await;
     cluster
-        .passes("queue", 3, async |identity| {
+        .run_trials("queue", 3, async |identity| {
             let began = Instant::now();
             assert_eq!(burst(&cluster.addresses(), identity, "", 12, 200).await, 12);
             let took = began.elapsed();
@@ -76,9 +76,9 @@ async fn queued_requests_of_all_nodes_share_the_slots() {
     let cluster = start("concurrent: 2, queue: {wait: 25s}", "").await;
     let slow = format!("{DELAY_HEADER}: 50\r\n");
     cluster
-        .passes("slots", 3, async |identity| {
+        .run_trials("slots", 3, async |identity| {
             assert_eq!(burst(&cluster.addresses(), identity, &slow, 12, 200).await, 12);
-            let peak = cluster.upstream.peak(identity);
+            let peak = cluster.upstream.peak_concurrency(identity);
             check(
                 peak == 2,
                 format!("the upstream had {peak} requests at a time instead of 2"),
@@ -116,9 +116,9 @@ async fn a_ban_applies_on_all_nodes_and_survives_a_rolling_restart() {
     for (index, &address) in nodes.iter().enumerate() {
         let node = &mut cluster.nodes[index];
         node.terminate();
-        assert!(node.exited().await.success());
+        assert!(node.await_exit().await.success());
         node.start();
-        cluster.formed().await;
+        cluster.await_formed().await;
         wait_until("the ban outlives the restart", DEADLINE, is_everywhere).await;
         assert_eq!(probes::is_banned(address, ROUTE, "other").await, Ok(false));
     }
@@ -133,7 +133,7 @@ async fn concurrent_wrong_passwords_are_checked_exactly_up_to_the_limit() {
     let wrong = "authorization: Basic YW5uOndyb25n\r\n";
     let cluster = start("windows: 5/year, hits: {statuses: [401]}", users).await;
     cluster
-        .passes("login", 3, async |identity| {
+        .run_trials("login", 3, async |identity| {
             let checked = burst(&cluster.addresses(), identity, wrong, 45, 401).await;
             check(
                 checked == 5,

@@ -15,8 +15,8 @@ async fn audited_local_nodes_all_know_how_far_over_the_limit_they_went_together(
         .config("sync: {audit: true, max_clock_skew: 500ms}\n")
         .start()
         .await;
-    let window = Window::in_progress(LENGTH).next();
-    window.starts().await;
+    let window = Window::current(LENGTH).next();
+    window.await_start().await;
     let mut client = Client::new("client");
     let tally = client.round_robin(&cluster.nodes, 15).await;
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Paused processes and clock steps.
 
-use cluster_tests::host::clock::{SettableClock, at, now};
+use cluster_tests::host::clock::{SettableClock, wait_until_ms, now};
 use cluster_tests::{Client, Cluster, DEADLINE, wait_until};
 
 /// Milliseconds: long enough to be noticed.
@@ -29,7 +29,7 @@ async fn a_node_that_stood_still_hears_what_its_peers_admitted_before_it_decides
             tokio::spawn(async move { client.try_get(address).await.unwrap() })
         })
         .collect::<Vec<_>>();
-    at(goes_on_at).await;
+    wait_until_ms(goes_on_at).await;
     paused.resume();
     for answer in answers {
         assert_eq!(answer.await.unwrap().status, 429);
@@ -42,7 +42,7 @@ async fn a_node_reports_a_stall_after_which_its_peers_seem_dead() {
     let stalled = &cluster.nodes[0];
     stalled.pause();
     // Longer than the silence that membership tolerates.
-    at(now() + 5 * PAUSE).await;
+    wait_until_ms(now() + 5 * PAUSE).await;
     stalled.resume();
     wait_until("the stall is counted", DEADLINE, async || {
         let stalls = stalled.metric("weir_lease_stalls_total", "").await?;
@@ -63,16 +63,16 @@ async fn a_clock_that_is_set_wrong_and_right_again_forgets_no_count_and_is_told_
         .start()
         .await;
     let mut client = Client::new("client");
-    let tally = client.patient_round_robin(&cluster, &cluster.nodes, 7).await;
+    let tally = client.synced_round_robin(&cluster, &cluster.nodes, 7).await;
     assert_eq!(tally.admitted(), 5);
     clock.set_ahead(400 * 86_400_000);
     for node in &cluster.nodes {
-        node.logged("system clock jumped forward").await;
+        node.await_log("system clock jumped forward").await;
     }
     assert_eq!(client.get(&cluster.nodes[0]).await.status, 200, "another year");
     clock.set_ahead(0);
     for node in &cluster.nodes {
-        node.logged("system clock jumped backward").await;
+        node.await_log("system clock jumped backward").await;
     }
     let tally = client.round_robin(&cluster.nodes, 6).await;
     assert_eq!(tally.admitted(), 0);

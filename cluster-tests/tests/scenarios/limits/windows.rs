@@ -20,7 +20,7 @@ async fn a_client_that_always_asks_the_same_node_gets_the_whole_limit_and_the_ot
     let mut client = Client::new("loyal");
 
     let tally = client
-        .patient_round_robin(&cluster, &cluster.nodes[..1], 50)
+        .synced_round_robin(&cluster, &cluster.nodes[..1], 50)
         .await;
     assert_eq!((tally.admitted(), tally.denied()), (50, 0));
 
@@ -33,7 +33,7 @@ async fn clients_are_counted_apart() {
     let cluster = Cluster::with_limit(3).start().await;
     for identity in ["first", "second"] {
         let tally = Client::new(identity)
-            .patient_round_robin(&cluster, &cluster.nodes, 6)
+            .synced_round_robin(&cluster, &cluster.nodes, 6)
             .await;
         assert_eq!((tally.admitted(), tally.denied()), (3, 3), "{identity}");
     }
@@ -49,7 +49,7 @@ async fn a_request_that_one_window_stops_is_counted_in_no_other() {
     for turn in 0..9 {
         let node = &cluster.nodes[turn % 3];
         let answer = client.get(node).await;
-        cluster.settled("client").await;
+        cluster.await_count("client").await;
         let used = (turn + 1).min(4);
         for (window, limit) in [("month", 4), ("year", 10)] {
             let header = format!("x-ratelimit-remaining-{window}");
@@ -77,7 +77,7 @@ async fn one_node_admits_exactly_the_limit_to_a_burst() {
 async fn a_node_that_restarts_admits_nothing_that_is_used_up_however_soon_it_is_asked() {
     let mut cluster = Cluster::with_limit(20).start().await;
     let mut client = Client::new("client");
-    client.patient_round_robin(&cluster, &cluster.nodes, 20).await;
+    client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
     for _ in 0..3 {
         let node = &mut cluster.nodes[0];
         node.kill();
@@ -89,7 +89,7 @@ async fn a_node_that_restarts_admits_nothing_that_is_used_up_however_soon_it_is_
         })
         .await;
         assert_eq!(cluster.upstream.count("client"), 20);
-        cluster.nodes[0].ready().await;
+        cluster.nodes[0].await_ready().await;
     }
 }
 
@@ -98,7 +98,7 @@ async fn a_node_that_restarts_admits_nothing_that_is_used_up_however_soon_it_is_
 async fn nodes_that_start_together_admit_nothing_that_is_used_up() {
     let mut cluster = Cluster::with_limit(20).nodes(5).start().await;
     let mut client = Client::new("client");
-    client.patient_round_robin(&cluster, &cluster.nodes, 20).await;
+    client.synced_round_robin(&cluster, &cluster.nodes, 20).await;
     for _ in 0..2 {
         cluster.nodes[1..].iter_mut().for_each(Node::kill);
         cluster.nodes[1..].iter_mut().for_each(Node::start);
@@ -112,7 +112,7 @@ async fn nodes_that_start_together_admit_nothing_that_is_used_up() {
         asking.join_all().await;
         assert_eq!(cluster.upstream.count("client"), 20);
         for node in &mut cluster.nodes {
-            node.ready().await;
+            node.await_ready().await;
         }
     }
 }

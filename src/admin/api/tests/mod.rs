@@ -9,24 +9,24 @@ use http::header::{ALLOW, AUTHORIZATION, HOST, HeaderValue, ORIGIN, WWW_AUTHENTI
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
 use weir_core::decide::{Adjustment, Charge, Limiter};
-use weir_core::gossip::AuditReading;
+use weir_core::gossip::AuditReport;
 use weir_core::readings::{RowCount, RowCounts};
 use weir_core::replica::{Generation, NodeId, ReplicaId};
 use weir_core::table::RowRef;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode, UnixMillis};
+use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode, UnixMillis};
 use weir_telemetry::metrics::{Metric, gauge};
 
 use super::handlers::Api;
-use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, limits_shown};
+use super::request::{BODY_BYTES_MAX, LIMITS_DEFAULT, LIMITS_MAX, read_ranking_query};
 use super::response::AdminResponse;
-use super::router::{ENDPOINTS, RESET, rule_of};
-use crate::limits::ranking::Order;
+use super::router::{ENDPOINTS, RESET, parse_rule_path};
+use crate::limits::ranking::SortOrder;
 use crate::metrics::{Metrics, Scrape};
 use crate::views::{
     ForgetView, LimitsView, ModeView, NodeState, NodeView, PeersView, ResetRequest, ResetView, RosterView,
     RuleSource, RuleView, SelfView,
 };
-use crate::{LimitsChange, Node, Refused};
+use crate::{LimitsChange, Node, AdminError};
 
 mod usage_rows;
 
@@ -37,12 +37,12 @@ struct FakeNode {
     limiter: Limiter,
     modes: Mutex<Vec<SyncMode>>,
     /// How often the time was asked for.
-    looks: AtomicUsize,
+    clock_reads: AtomicUsize,
     /// Holds up whoever asks for it while this is locked.
-    gate: Mutex<()>,
+    clock_lock: Mutex<()>,
 }
 
-const OWN_METRICS: &[Metric<FakeNode>] = &[gauge(
+const FAKE_METRICS: &[Metric<FakeNode>] = &[gauge(
     "missing",
     &[],
     "What keeps it from being ready",
@@ -62,10 +62,10 @@ impl FakeNode {
         };
         Self {
             missing: Vec::new(),
-            limiter: Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1024),
+            limiter: Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024),
             modes: Mutex::default(),
-            looks: AtomicUsize::new(0),
-            gate: Mutex::default(),
+            clock_reads: AtomicUsize::new(0),
+            clock_lock: Mutex::default(),
         }
     }
 
@@ -82,8 +82,8 @@ impl FakeNode {
 #[async_trait]
 impl Node for FakeNode {
     fn now(&self) -> UnixMillis {
-        self.looks.fetch_add(1, SeqCst);
-        drop(self.gate.lock().unwrap());
+        self.clock_reads.fetch_add(1, SeqCst);
+        drop(self.clock_lock.lock().unwrap());
         NOON
     }
 
@@ -127,7 +127,7 @@ impl Node for FakeNode {
         }
     }
 
-    fn audit(&self) -> Arc<AuditReading> {
+    fn audit(&self) -> Arc<AuditReport> {
         Arc::default()
     }
 
@@ -140,7 +140,7 @@ impl Node for FakeNode {
     }
 
     fn add_metrics(&self, scrape: &mut Scrape<'_>) -> std::fmt::Result {
-        scrape.add(OWN_METRICS, self)
+        scrape.add(FAKE_METRICS, self)
     }
 
     async fn row_counts(&self, rows: Vec<RowRef>) -> Vec<RowCounts> {
@@ -157,7 +157,7 @@ impl Node for FakeNode {
         rows.into_iter().map(|row| vec![own(row)]).collect()
     }
 
-    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, Refused> {
+    async fn set_mode(&self, mode: SyncMode) -> Result<ModeView, AdminError> {
         let mut modes = self.modes.lock().unwrap();
         modes.push(mode);
         Ok(ModeView {
@@ -185,19 +185,19 @@ impl Node for FakeNode {
         self.limiter.rules().iter().map(rule).collect()
     }
 
-    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, Refused> {
+    async fn set_limits(&self, rule: &str, change: LimitsChange) -> Result<RuleView, AdminError> {
         let windows = match change {
             LimitsChange::TakeBack => Vec::new(),
             LimitsChange::Replace(windows) => windows,
-            LimitsChange::Amend(_) => return Err(Refused::Invalid("no".to_owned())),
+            LimitsChange::Amend(_) => return Err(AdminError::Invalid("no".to_owned())),
         };
         let known = self.rules().into_iter().find(|known| known.name == rule);
-        let known = known.ok_or_else(|| Refused::NotFound(rule.to_owned()))?;
+        let known = known.ok_or_else(|| AdminError::NotFound(rule.to_owned()))?;
         Ok(RuleView { windows, ..known })
     }
 
-    async fn reset(&self, rule: &str, who: ResetRequest) -> Result<ResetView, Refused> {
-        let key = KeyHash(who.client.unwrap_or_default().len() as u128);
+    async fn reset(&self, rule: &str, client: ResetRequest) -> Result<ResetView, AdminError> {
+        let key = KeyHash(client.client.unwrap_or_default().len() as u128);
         self.limiter.reset(0, key, NOON).unwrap();
         Ok(ResetView {
             rule: rule.to_owned(),
@@ -217,20 +217,20 @@ impl Node for FakeNode {
         })
     }
 
-    async fn forget(&self, node: NodeId) -> Result<ForgetView, Refused> {
+    async fn forget(&self, node: NodeId) -> Result<ForgetView, AdminError> {
         match node.as_str() {
             "b" => Ok(ForgetView {
                 forgotten: vec!["b/7".to_owned()],
             }),
-            "x" => Err(Refused::NotFound("no such node".to_owned())),
-            "stopped" => Err(Refused::Unavailable("it is stopping".to_owned())),
-            _ => Err(Refused::Conflict("this node is alive".to_owned())),
+            "x" => Err(AdminError::NotFound("no such node".to_owned())),
+            "stopped" => Err(AdminError::Unavailable("it is stopping".to_owned())),
+            _ => Err(AdminError::Conflict("this node is alive".to_owned())),
         }
     }
 }
 
 /// Status, headers and body of one request to a node with the token `secret` (or none).
-fn ask(
+fn send(
     node: &Arc<FakeNode>,
     token: Option<&str>,
     request: Request<&'static str>,
@@ -261,7 +261,7 @@ fn put_mode(body: &'static str) -> Request<&'static str> {
 fn a_token_is_asked_for_below_v1_and_nowhere_else() {
     let node = Arc::new(FakeNode::new());
     for path in ["/livez", "/readyz", "/metrics"] {
-        assert_eq!(ask(&node, Some("secret"), get(path)).0, StatusCode::OK, "{path}");
+        assert_eq!(send(&node, Some("secret"), get(path)).0, StatusCode::OK, "{path}");
     }
     for (authorization, expected) in [
         (None, StatusCode::UNAUTHORIZED),
@@ -278,7 +278,7 @@ fn a_token_is_asked_for_below_v1_and_nowhere_else() {
                 .headers_mut()
                 .insert(AUTHORIZATION, HeaderValue::from_static(value));
         }
-        let (status, answer, _) = ask(&node, Some("secret"), request);
+        let (status, answer, _) = send(&node, Some("secret"), request);
         assert_eq!(status, expected, "{authorization:?}");
         let challenged = answer.headers().get(WWW_AUTHENTICATE).is_some();
         assert_eq!(
@@ -301,7 +301,7 @@ fn without_a_token_a_request_under_a_foreign_host_name_is_refused() {
     ] {
         let mut request = get("/v1/peers");
         request.headers_mut().insert(HOST, HeaderValue::from_static(host));
-        assert_eq!(ask(&node, None, request).0, expected, "{host}");
+        assert_eq!(send(&node, None, request).0, expected, "{host}");
     }
 }
 
@@ -314,7 +314,7 @@ fn without_a_token_no_web_page_can_change_anything() {
         headers.insert(HOST, HeaderValue::from_static("127.0.0.1:8001"));
         headers.insert(ORIGIN, HeaderValue::from_static("http://evil.example"));
         headers.insert(AUTHORIZATION, HeaderValue::from_static("Bearer secret"));
-        assert_eq!(ask(&node, token, request).0, expected, "{token:?}");
+        assert_eq!(send(&node, token, request).0, expected, "{token:?}");
     }
 }
 
@@ -359,14 +359,14 @@ fn the_page_of_the_node_itself_may_change_the_mode_and_a_rebound_one_may_not() {
         headers.insert(HOST, HeaderValue::from_static(host));
         headers.insert(ORIGIN, HeaderValue::from_static(origin));
         headers.insert("sec-fetch-site", HeaderValue::from_static(site));
-        assert_eq!(ask(&node, None, request).0, expected, "{host} {origin} {site}");
+        assert_eq!(send(&node, None, request).0, expected, "{host} {origin} {site}");
     }
 }
 
 #[test]
 fn the_page_is_for_everybody_and_runs_nothing_but_its_own_script() {
     let node = Arc::new(FakeNode::new());
-    let (status, answer, text) = ask(&node, Some("secret"), get("/"));
+    let (status, answer, text) = send(&node, Some("secret"), get("/"));
     assert_eq!(status, StatusCode::OK);
     assert!(text.starts_with("<!doctype html>"));
     let policy = answer.headers()["content-security-policy"].to_str().unwrap();
@@ -377,7 +377,7 @@ fn the_page_is_for_everybody_and_runs_nothing_but_its_own_script() {
 }
 
 #[test]
-fn without_a_token_a_page_cannot_even_ask() {
+fn without_a_token_a_web_page_cannot_read_the_api() {
     let node = Arc::new(FakeNode::new());
     for (site, expected) in [
         ("cross-site", StatusCode::FORBIDDEN),
@@ -388,13 +388,13 @@ fn without_a_token_a_page_cannot_even_ask() {
             let mut request = get(path);
             let headers = request.headers_mut();
             headers.insert("sec-fetch-site", HeaderValue::from_static(site));
-            assert_eq!(ask(&node, None, request).0, expected, "{site} {path}");
+            assert_eq!(send(&node, None, request).0, expected, "{site} {path}");
             // Somebody followed a link.
             let mut request = get(path);
             let headers = request.headers_mut();
             headers.insert("sec-fetch-site", HeaderValue::from_static(site));
             headers.insert("sec-fetch-dest", HeaderValue::from_static("document"));
-            assert_eq!(ask(&node, None, request).0, StatusCode::OK, "{site} {path}");
+            assert_eq!(send(&node, None, request).0, StatusCode::OK, "{site} {path}");
         }
     }
 }
@@ -403,7 +403,7 @@ fn without_a_token_a_page_cannot_even_ask() {
 fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
     let mut node = FakeNode::new();
     node.missing = vec!["joining the cluster".into(), "draining".into()];
-    let (status, _, body) = ask(&Arc::new(node), None, get("/readyz"));
+    let (status, _, body) = send(&Arc::new(node), None, get("/readyz"));
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     let expected = serde_json::json!({"ready": false, "missing": ["joining the cluster", "draining"]});
     assert_eq!(
@@ -411,14 +411,14 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
         expected
     );
     assert_eq!(
-        ask(&Arc::new(FakeNode::new()), None, get("/readyz")).0,
+        send(&Arc::new(FakeNode::new()), None, get("/readyz")).0,
         StatusCode::OK
     );
     // While it drains, it still serves.
     let mut node = FakeNode::new();
     node.missing = vec!["stopping".into()];
     let node = Arc::new(node);
-    let of = |path| ask(&node, None, get(path)).0;
+    let of = |path| send(&node, None, get(path)).0;
     assert_eq!(
         [of("/readyz"), of("/servingz")],
         [StatusCode::SERVICE_UNAVAILABLE, StatusCode::OK]
@@ -428,7 +428,7 @@ fn readiness_is_503_with_every_reason_until_nothing_is_missing() {
 #[test]
 fn an_unknown_path_lists_the_known_ones_and_a_wrong_method_names_the_right_ones() {
     let node = Arc::new(FakeNode::new());
-    let (status, _, body) = ask(&node, None, get("/v1/limit"));
+    let (status, _, body) = send(&node, None, get("/v1/limit"));
     assert_eq!(status, StatusCode::NOT_FOUND);
     for (path, ..) in &ENDPOINTS {
         assert!(body.contains(path), "{path} is not in {body}");
@@ -437,7 +437,7 @@ fn an_unknown_path_lists_the_known_ones_and_a_wrong_method_names_the_right_ones(
         (Request::post("/v1/mode").body("").unwrap(), "GET, HEAD, PUT"),
         (Request::post("/v1/peers").body("").unwrap(), "GET, HEAD"),
     ] {
-        let (status, answer, _) = ask(&node, None, request);
+        let (status, answer, _) = send(&node, None, request);
         assert_eq!(
             (status, &answer.headers()[ALLOW]),
             (StatusCode::METHOD_NOT_ALLOWED, &HeaderValue::from_static(allowed))
@@ -458,7 +458,7 @@ fn a_mode_is_read_from_json_or_text_and_nothing_else_changes_it() {
         ("{\"mood\":\"local\"}", StatusCode::BAD_REQUEST),
         (long, StatusCode::PAYLOAD_TOO_LARGE),
     ] {
-        let (status, _, answer) = ask(&node, None, put_mode(body));
+        let (status, _, answer) = send(&node, None, put_mode(body));
         assert_eq!(status, expected, "{body}: {answer}");
         if expected == StatusCode::BAD_REQUEST {
             assert!(
@@ -476,7 +476,7 @@ fn limits_show_the_most_used_keys_first_with_their_counts_by_replica() {
     for (client, requests) in [(1, 2), (2, 4), (3, 1)] {
         (0..requests).for_each(|_| node.request_from(client));
     }
-    let (status, _, body) = ask(&node, None, get("/v1/limits?limit=3"));
+    let (status, _, body) = send(&node, None, get("/v1/limits?limit=3"));
     assert_eq!(status, StatusCode::OK, "{body}");
     let view: LimitsView = serde_json::from_str(&body).unwrap();
     assert_eq!(view.live_keys, 6);
@@ -501,34 +501,34 @@ fn limits_are_looked_up_one_request_at_a_time_while_probes_are_answered() {
         .enable_time()
         .build();
     runtime.unwrap().block_on(async {
-        let ask = async |path| {
+        let send = async |path| {
             api.handle(get(path).map(|_| Full::<Bytes>::default()))
                 .await
                 .status()
         };
-        let held = node.gate.lock().unwrap();
+        let held = node.clock_lock.lock().unwrap();
         let probes = async {
-            while node.looks.load(SeqCst) == 0 {
+            while node.clock_reads.load(SeqCst) == 0 {
                 tokio::task::yield_now().await;
             }
             for _ in 0..10 {
-                assert_eq!(ask("/readyz").await, StatusCode::OK);
+                assert_eq!(send("/readyz").await, StatusCode::OK);
             }
-            assert_eq!(node.looks.load(SeqCst), 1, "the second waits for the first");
+            assert_eq!(node.clock_reads.load(SeqCst), 1, "the second waits for the first");
             drop(held);
         };
-        let (one, other, ()) = tokio::join!(ask("/v1/limits"), ask("/v1/limits"), probes);
+        let (one, other, ()) = tokio::join!(send("/v1/limits"), send("/v1/limits"), probes);
         assert_eq!([one, other], [StatusCode::OK; 2]);
     });
 }
 
 #[test]
 fn the_number_of_limits_shown_is_bounded_on_both_sides() {
-    assert_eq!(limits_shown(""), Ok((LIMITS_DEFAULT, Order::Total)));
-    assert_eq!(limits_shown("limit=1"), Ok((1, Order::Total)));
+    assert_eq!(read_ranking_query(""), Ok((LIMITS_DEFAULT, SortOrder::Total)));
+    assert_eq!(read_ranking_query("limit=1"), Ok((1, SortOrder::Total)));
     assert_eq!(
-        limits_shown("sort=share&limit=1000"),
-        Ok((LIMITS_MAX, Order::Share))
+        read_ranking_query("sort=share&limit=1000"),
+        Ok((LIMITS_MAX, SortOrder::Share))
     );
     for wrong in [
         "sort=name",
@@ -539,14 +539,14 @@ fn the_number_of_limits_shown_is_bounded_on_both_sides() {
         "limits=1",
         "limit=99999999999999999999",
     ] {
-        assert!(limits_shown(wrong).is_err(), "{wrong} was accepted");
+        assert!(read_ranking_query(wrong).is_err(), "{wrong} was accepted");
     }
 }
 
 #[test]
 fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
     let node = Arc::new(FakeNode::new());
-    let (status, _, text) = ask(&node, None, get("/v1/roster"));
+    let (status, _, text) = send(&node, None, get("/v1/roster"));
     let roster: RosterView = serde_json::from_str(&text).unwrap();
     assert_eq!(
         (status, roster.inherited),
@@ -554,7 +554,7 @@ fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
     );
     let forget = |body| {
         let request = Request::post("/v1/roster/forget").body(body).unwrap();
-        let (status, _, text) = ask(&node, None, request);
+        let (status, _, text) = send(&node, None, request);
         (status.as_u16(), text)
     };
     assert_eq!(
@@ -575,12 +575,12 @@ fn the_roster_is_shown_and_a_node_forgotten_only_by_a_request_that_names_it() {
             "{body}: {refused} {text}"
         );
     }
-    let (status, ..) = ask(&node, None, get("/v1/roster/forget"));
+    let (status, ..) = send(&node, None, get("/v1/roster/forget"));
     assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED);
     let request = Request::post("/v1/roster/forget")
         .body("{\"node\":\"b\"}")
         .unwrap();
-    assert_eq!(ask(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
+    assert_eq!(send(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
 }
 
 #[test]
@@ -591,10 +591,10 @@ fn a_client_that_was_reset_is_listed_once_under_its_own_key_with_what_it_used_si
         let request = Request::post("/v1/limits/per-client/reset")
             .body("{\"client\":\"seven77\"}")
             .unwrap();
-        assert_eq!(ask(&node, None, request).0, StatusCode::OK);
+        assert_eq!(send(&node, None, request).0, StatusCode::OK);
     }
     let listed = || {
-        let (_, _, body) = ask(&node, None, get("/v1/limits"));
+        let (_, _, body) = send(&node, None, get("/v1/limits"));
         serde_json::from_str::<LimitsView>(&body).unwrap().limits
     };
     assert_eq!(listed(), []);
@@ -612,20 +612,20 @@ fn a_client_that_was_reset_is_listed_once_under_its_own_key_with_what_it_used_si
 #[test]
 fn a_rule_is_found_by_its_encoded_name_and_changed_by_three_methods() {
     let node = Arc::new(FakeNode::new());
-    let ask = |method: Method, path: &str, body: &'static str| {
+    let send = |method: Method, path: &str, body: &'static str| {
         let request = Request::builder().method(method).uri(path).body(body).unwrap();
-        let (status, _, text) = ask(&node, None, request);
+        let (status, _, text) = send(&node, None, request);
         (status.as_u16(), text)
     };
-    let (status, text) = ask(Method::GET, "/v1/limits/per%2Dclient", "");
+    let (status, text) = send(Method::GET, "/v1/limits/per%2Dclient", "");
     assert!(status == 200 && text.contains("5/minute"), "{text}");
     let windows = "{\"windows\":[\"9/day\"]}";
-    let (status, text) = ask(Method::PUT, "/v1/limits/per-client", windows);
+    let (status, text) = send(Method::PUT, "/v1/limits/per-client", windows);
     assert!(
         status == 200 && text.contains("\"windows\":[\"9/day\"]"),
         "{text}"
     );
-    assert_eq!(ask(Method::DELETE, "/v1/limits/per-client", "").0, 200);
+    assert_eq!(send(Method::DELETE, "/v1/limits/per-client", "").0, 200);
     for (method, path, body, expected) in [
         (Method::PATCH, "/v1/limits/per-client", windows, 400),
         (Method::PUT, "/v1/limits/other", windows, 404),
@@ -636,18 +636,18 @@ fn a_rule_is_found_by_its_encoded_name_and_changed_by_three_methods() {
         (Method::POST, "/v1/limits/per-client/reset", "{\"who\":1}", 400),
         (Method::GET, "/v1/limits/a/b", "", 404),
     ] {
-        let (status, text) = ask(method.clone(), path, body);
+        let (status, text) = send(method.clone(), path, body);
         assert_eq!(status, expected, "{method} {path}: {text}");
     }
     assert_eq!(
-        rule_of("/v1/limits/a%20b%2Fc%25+/reset"),
+        parse_rule_path("/v1/limits/a%20b%2Fc%25+/reset"),
         Some((RESET, "a b/c%+".to_owned()))
     );
 }
 
 #[test]
-fn what_a_part_says_of_its_metrics_ends_the_scrape() {
-    let (_, _, text) = ask(&Arc::new(FakeNode::new()), None, get("/metrics"));
+fn component_metrics_come_last_in_a_scrape() {
+    let (_, _, text) = send(&Arc::new(FakeNode::new()), None, get("/metrics"));
     let own = "# HELP weir_missing What keeps it from being ready\n# TYPE weir_missing gauge\nweir_missing 0\n# EOF\n";
     assert!(
         text.starts_with("# HELP weir_build_info ") && text.ends_with(own),
@@ -662,7 +662,7 @@ fn refunded_hits_are_not_shown_as_usage() {
         ..Rule::new("r", ["100/minute".parse().unwrap()])
     };
     let node = Arc::new(FakeNode {
-        limiter: Limiter::new(vec![rule], SyncMode::Gossip, Significance::default(), 1024),
+        limiter: Limiter::new(vec![rule], SyncMode::Gossip, SendThresholds::default(), 1024),
         ..FakeNode::new()
     });
     for (key, change) in [
@@ -673,7 +673,7 @@ fn refunded_hits_are_not_shown_as_usage() {
         let _ = node.limiter.adjust(0, KeyHash(key), change, NOON);
     }
     for path in ["/v1/limits", "/v1/limits?sort=share"] {
-        let view: LimitsView = serde_json::from_str(&ask(&node, None, get(path)).2).unwrap();
+        let view: LimitsView = serde_json::from_str(&send(&node, None, get(path)).2).unwrap();
         let usage: Vec<_> = view
             .limits
             .iter()
@@ -694,17 +694,17 @@ fn the_routes_for_bans_require_the_token_and_reject_unknown_parameters() {
         get("/v1/bans"),
         Request::post("/v1/limits/r/unban").body("{}").unwrap(),
     ] {
-        assert_eq!(ask(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
+        assert_eq!(send(&node, Some("secret"), request).0, StatusCode::UNAUTHORIZED);
     }
     for path in ["/v1/bans?limit=0", "/v1/bans?limit=1001", "/v1/bans?sort=share"] {
-        assert_eq!(ask(&node, None, get(path)).0, StatusCode::BAD_REQUEST, "{path}");
+        assert_eq!(send(&node, None, get(path)).0, StatusCode::BAD_REQUEST, "{path}");
     }
     assert_eq!(
-        ask(&node, None, get("/v1/limits/r/unban")).0,
+        send(&node, None, get("/v1/limits/r/unban")).0,
         StatusCode::METHOD_NOT_ALLOWED
     );
     assert_eq!(
-        ask(&node, None, get("/v1/bans?limit=5")).2,
+        send(&node, None, get("/v1/bans?limit=5")).2,
         "{\"total\":0,\"bans\":[]}\n"
     );
 }

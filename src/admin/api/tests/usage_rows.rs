@@ -6,12 +6,12 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use weir_core::clients::{ClientId, OverrideKind, RuleTraits, family_id};
+use weir_core::clients::{ClientId, OverrideKind, RuleProperties, family_id};
 use weir_core::decide::{Amendment, Outcome};
 use weir_core::{Period, Windows};
 
 use super::*;
-use crate::limits::counter_rows::Sweeps;
+use crate::limits::counter_rows::TableScanner;
 use crate::limits::usage_rows as metered;
 
 const PLANS: [&str; 5] = [
@@ -39,11 +39,11 @@ fn edit(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) 
         );
         rule.overrides = is_tier.then(|| "plan".to_owned());
         rule.options.hits.response_header = is_settled.then_some(HOST);
-        let of_rule = RuleTraits {
-            reports: true,
+        let of_rule = RuleProperties {
+            reports_usage: true,
             report_period,
             shares_counters: is_tier && rng.random_bool(0.4),
-            ..RuleTraits::default()
+            ..RuleProperties::default()
         };
         if !is_tier || rng.random_bool(0.7) {
             traits.push((rule.name.clone(), of_rule));
@@ -59,7 +59,7 @@ fn edit(limiter: &Limiter, rng: &mut StdRng, is_settled: bool, now: UnixMillis) 
 async fn export(node: &Arc<dyn Node>, time: UnixMillis, now: UnixMillis) -> Vec<(u128, Arc<str>, u64, u64)> {
     let window = move |period: Period| (period == Period::Minute).then(|| period.window_at(time));
     let rule = (node.limiter().rules(), "plan".to_owned());
-    let entries = metered::read(node, &Sweeps::new(), rule, now, window, |_, _| true).await;
+    let entries = metered::read(node, &TableScanner::new(), rule, now, window, |_, _| true).await;
     entries
         .into_iter()
         .map(|it| (it.key.0, it.tier, it.used, it.limit))
@@ -121,7 +121,7 @@ async fn a_report_has_every_served_hit_and_a_finished_window_never_changes() {
                     if is_admitted || is_shadow {
                         limiter
                             .clients()
-                            .meter(&charge, &decision, reservation.as_mut(), now);
+                            .record_usage(&charge, &decision, reservation.as_mut(), now);
                         let cost = if is_settled {
                             rng.random_range(0..12)
                         } else {

@@ -6,36 +6,36 @@ use std::process::ExitCode;
 
 use serde_json::json;
 use weir_config::Config;
-use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, Verdict, check_manifests};
+use weir_gateway::{MANIFEST_BYTES_MAX, ManifestReport, Manifests, CheckResult, check_manifests};
 
 use crate::args::CheckArgs;
-use crate::config::text_file::read_foreign_input;
-use crate::output::{complain, print, print_json};
+use crate::config::text_file::read_file_or_stdin;
+use crate::output::{print_err, print, print_json};
 
 /// Far above a repository for one cluster.
 const FILES_MAX: usize = 100_000;
 
 /// The most unchecked objects that the text output names.
-const UNCHECKED_SHOWN: usize = 5;
+const UNCHECKED_MAX: usize = 5;
 
 /// The results, in the order of the output.
-const RESULTS: [(Verdict, &str); 4] = [
-    (Verdict::Working, "working"),
-    (Verdict::Different, "different"),
-    (Verdict::Closed, "closed"),
-    (Verdict::Skipped, "skipped"),
+const RESULT_LABELS: [(CheckResult, &str); 4] = [
+    (CheckResult::Working, "working"),
+    (CheckResult::Different, "different"),
+    (CheckResult::Closed, "closed"),
+    (CheckResult::Skipped, "skipped"),
 ];
 
 /// Prints the report. Fails if the input has errors, or with `--strict` if an object is closed.
 pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode> {
-    let (manifests, errors) = read(&args.manifests);
+    let (manifests, errors) = read_manifests(&args.manifests);
     let report = check_manifests(manifests, config);
-    let is_ok = errors.is_empty() && !(args.strict && count(&report, Verdict::Closed) > 0);
+    let is_ok = errors.is_empty() && !(args.strict && count(&report, CheckResult::Closed) > 0);
     if args.json {
         let mut json = serde_json::to_value(&report)?;
         json["ok"] = is_ok.into();
         json["errors"] = json!(errors);
-        json["summary"] = RESULTS
+        json["summary"] = RESULT_LABELS
             .iter()
             .map(|(result, word)| (*word, count(&report, *result)))
             .collect();
@@ -43,9 +43,9 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
     } else {
         print(format_args!("{}", text(&report)?))?;
         for warning in &report.warnings {
-            complain(format_args!("warning: {}", printable(warning)));
+            print_err(format_args!("warning: {}", printable(warning)));
         }
-        errors.iter().for_each(|error| complain(printable(error)));
+        errors.iter().for_each(|error| print_err(printable(error)));
     }
     Ok(if is_ok {
         ExitCode::SUCCESS
@@ -55,7 +55,7 @@ pub(super) fn run(args: &CheckArgs, config: &Config) -> anyhow::Result<ExitCode>
 }
 
 /// The manifests at `paths`, and the errors of the files and documents that cannot be used.
-fn read(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
+fn read_manifests(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
     let (mut manifests, mut files, mut errors) = (Manifests::default(), Vec::new(), Vec::new());
     for path in paths {
         if !path.is_dir() {
@@ -65,7 +65,7 @@ fn read(paths: &[PathBuf]) -> (Manifests, Vec<String>) {
         }
     }
     for file in files {
-        let added = match read_foreign_input(&file, MANIFEST_BYTES_MAX) {
+        let added = match read_file_or_stdin(&file, MANIFEST_BYTES_MAX) {
             Ok((name, text)) => manifests.add(&name, &text),
             Err(error) => Err(vec![error.to_string().trim_end().to_owned()]),
         };
@@ -100,7 +100,7 @@ fn find_files(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()>
     Ok(())
 }
 
-fn count(report: &ManifestReport, result: Verdict) -> usize {
+fn count(report: &ManifestReport, result: CheckResult) -> usize {
     report
         .objects
         .iter()
@@ -110,7 +110,7 @@ fn count(report: &ManifestReport, result: Verdict) -> usize {
 
 fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
-    for (result, word) in RESULTS {
+    for (result, word) in RESULT_LABELS {
         for object in report.objects.iter().filter(|object| object.result == result) {
             let title = format!("{} {} ({})", object.kind, object.name, object.source);
             writeln!(text, "{word:<10} {}", printable(&title))?;
@@ -136,7 +136,7 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
     }
     if !report.unchecked.is_empty() {
         let unchecked = &report.unchecked;
-        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_SHOWN));
+        let (shown, others) = unchecked.split_at(unchecked.len().min(UNCHECKED_MAX));
         let shown = printable(&shown.join(", "));
         write!(text, "Not in the input, so not checked: {shown}")?;
         match others.len() {
@@ -144,7 +144,7 @@ fn text(report: &ManifestReport) -> Result<String, std::fmt::Error> {
             more => writeln!(text, " and {more} more")?,
         }
     }
-    let counts = RESULTS.map(|(result, word)| format!("{} {word}", count(report, result)));
+    let counts = RESULT_LABELS.map(|(result, word)| format!("{} {word}", count(report, result)));
     writeln!(text, "{}", counts.join(", "))?;
     Ok(text)
 }

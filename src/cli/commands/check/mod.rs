@@ -14,8 +14,8 @@ use weir_telemetry::clock::wall_clock;
 
 use crate::args::CheckArgs;
 use crate::config::UnknownVariables;
-use crate::config::host_checks::Inspection;
-use crate::output::{complain, print, print_json};
+use crate::config::host_checks::HostCheck;
+use crate::output::{print_err, print, print_json};
 
 /// Prints `FILE: ok` with a summary, or every error, and returns the exit code: 0 or 1. Warnings go to standard error, and so
 /// does what became of Kong's routes; only with `--strict` that changes something about it.
@@ -27,7 +27,7 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         Some(path) => path.display().to_string(),
         None => "flags and environment".to_owned(),
     };
-    let Checked {
+    let CheckResult {
         config,
         errors,
         omitted,
@@ -43,10 +43,10 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
     if let Some(config) = config.as_ref().filter(|_| !args.manifests.is_empty()) {
         return manifests::run(args, config);
     }
-    let is_open = !args.strict || summary.as_ref().is_none_or(|summary| summary.closed_count() == 0);
+    let passes_strict = !args.strict || summary.as_ref().is_none_or(|summary| summary.closed_count() == 0);
     if args.json {
-        let mut report = report(&subject, config.as_ref(), &errors, &warnings);
-        report["ok"] = (config.is_some() && is_open).into();
+        let mut report = json_report(&subject, config.as_ref(), &errors, &warnings);
+        report["ok"] = (config.is_some() && passes_strict).into();
         if let Some(summary) = &summary {
             report["routes"] = json!({
                 "same": summary.same,
@@ -56,28 +56,28 @@ pub fn run(args: &CheckArgs) -> anyhow::Result<ExitCode> {
         }
         print_json(report)?;
     } else {
-        errors.iter().for_each(complain);
+        errors.iter().for_each(print_err);
         if omitted > 0 {
-            complain(format_args!("and {omitted} more"));
+            print_err(format_args!("and {omitted} more"));
         }
         warnings
             .iter()
-            .for_each(|warning| complain(format_args!("warning: {warning}")));
+            .for_each(|warning| print_err(format_args!("warning: {warning}")));
         if let Some(summary) = &summary {
-            complain(summary);
+            print_err(summary);
         }
-        if let Some(config) = config.as_ref().filter(|_| is_open) {
-            print(format_args!("{subject}: ok ({})\n", counts(config)))?;
+        if let Some(config) = config.as_ref().filter(|_| passes_strict) {
+            print(format_args!("{subject}: ok ({})\n", count_summary(config)))?;
         }
     }
     Ok(match config {
-        Some(_) if is_open => ExitCode::SUCCESS,
+        Some(_) if passes_strict => ExitCode::SUCCESS,
         _ => ExitCode::FAILURE,
     })
 }
 
 /// What came of a check.
-struct Checked {
+struct CheckResult {
     /// What was read, if it could be.
     config: Option<Config>,
     errors: Vec<ConfigError>,
@@ -88,7 +88,7 @@ struct Checked {
     summary: Option<Summary>,
 }
 
-fn check(args: &CheckArgs) -> Checked {
+fn check(args: &CheckArgs) -> CheckResult {
     let warning = |name: String, problem: &str, remedy: &str| ConfigError {
         origin: Origin::Variable(name.into()),
         key: String::new(),
@@ -113,7 +113,7 @@ fn check(args: &CheckArgs) -> Checked {
         run.load_for_another_host()
     };
     match loaded {
-        Err(errors) => Checked {
+        Err(errors) => CheckResult {
             config: None,
             errors: errors.as_slice().to_vec(),
             omitted: errors.omitted(),
@@ -126,11 +126,11 @@ fn check(args: &CheckArgs) -> Checked {
             warnings.extend(loaded.config.expired_keys(&loaded.layer, wall_clock()));
             let mut errors = Vec::new();
             if is_local {
-                let Inspection { faults, notes } = Inspection::of(&loaded);
+                let HostCheck { errors: faults, warnings: notes } = HostCheck::run(&loaded);
                 warnings.extend(notes);
                 errors = faults;
             }
-            Checked {
+            CheckResult {
                 config: Some(loaded.config),
                 errors,
                 omitted: 0,
@@ -141,7 +141,7 @@ fn check(args: &CheckArgs) -> Checked {
     }
 }
 
-fn counts(config: &Config) -> String {
+fn count_summary(config: &Config) -> String {
     let counted = |count: usize, noun: &str| match count {
         1 => format!("1 {noun}"),
         _ => format!("{count} {noun}s"),
@@ -154,7 +154,7 @@ fn counts(config: &Config) -> String {
     .join(", ")
 }
 
-fn report(subject: &str, config: Option<&Config>, errors: &[ConfigError], warnings: &[ConfigError]) -> Value {
+fn json_report(subject: &str, config: Option<&Config>, errors: &[ConfigError], warnings: &[ConfigError]) -> Value {
     let all = |errors: &[ConfigError]| errors.iter().map(json_error).collect::<Value>();
     let mut report = json!({ "ok": config.is_some(), "subject": subject, "warnings": all(warnings) });
     match config {

@@ -5,22 +5,22 @@ use std::collections::HashMap;
 use http::Method;
 use weir_admin::views::{BansView, ResetRequest, UnbanView};
 use weir_client::admin::{AdminClient, unsupported};
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
-use super::format::{path_of, show, show_change, truncated_table};
+use super::format::{rule_path, show, show_change, truncated_table};
 use super::peers;
 use crate::args::LimitsArgs;
 use crate::terminal::table;
 
 /// Prints up to `count` active bans.
 pub(super) async fn show_all(args: &LimitsArgs, node: &mut AdminClient, count: u16) -> anyhow::Result<()> {
-    let mut view = list(node, count).await?;
+    let mut view = fetch(node, count).await?;
     if view.bans.iter().any(|ban| ban.name.is_none()) {
-        let ask = move |mut peer: AdminClient| async move { list(&mut peer, count).await };
-        let peers = peers::ask(&args.node, node, |_| true, ask).await?;
-        add_names(&mut view, peers.answers);
+        let query = move |mut peer: AdminClient| async move { fetch(&mut peer, count).await };
+        let peers = peers::query(&args.node, node, |_| true, query).await?;
+        add_names(&mut view, peers.responses);
     }
-    show(args, &view, || listing(&view))
+    show(args, &view, || format_bans(&view))
 }
 
 /// Lifts the ban of `client` under `rule`.
@@ -30,11 +30,11 @@ pub(super) async fn lift(
     rule: &str,
     client: ResetRequest,
 ) -> anyhow::Result<()> {
-    let path = format!("{}/unban", path_of(rule));
-    let view: UnbanView = node.ask(Method::POST, &path, Some(client)).await?;
+    let path = format!("{}/unban", rule_path(rule));
+    let view: UnbanView = node.call(Method::POST, &path, Some(client)).await?;
     let lifted = format!(
         "{}: ban lifted. The client's usage is unchanged; `weir limits reset` clears it\n",
-        plain(&view.rule)
+        sanitize(&view.rule)
     );
     let failure =
         "nothing changed, because this client is not banned: check the name with `weir limits bans`";
@@ -42,8 +42,8 @@ pub(super) async fn lift(
     show_change(args, &view, outcome)
 }
 
-async fn list(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
-    let view = node.ask_if_known(&format!("/v1/bans?limit={count}")).await?;
+async fn fetch(node: &mut AdminClient, count: u16) -> anyhow::Result<BansView> {
+    let view = node.get_if_supported(&format!("/v1/bans?limit={count}")).await?;
     view.ok_or_else(|| unsupported("bans"))
 }
 
@@ -56,7 +56,7 @@ fn add_names(view: &mut BansView, others: Vec<BansView>) {
     }
 }
 
-fn listing(view: &BansView) -> String {
+fn format_bans(view: &BansView) -> String {
     if view.bans.is_empty() {
         return "no active bans\n".to_owned();
     }
@@ -64,7 +64,7 @@ fn listing(view: &BansView) -> String {
     for ban in &view.bans {
         let client = ban.name.clone().unwrap_or_else(|| format!("key {}", ban.key));
         let rule = format!("{}{}", ban.rule, if ban.shadow { " (shadow)" } else { "" });
-        table.add_row([&client, &rule, &ban.until].map(|cell| plain(cell)));
+        table.add_row([&client, &rule, &ban.until].map(|cell| sanitize(cell)));
     }
     truncated_table(&table, view.bans.len(), view.total, "bans")
 }
@@ -88,7 +88,7 @@ mod tests {
             vec![bans([Some("192.0.2.7"), None]), bans([None, None])],
         );
         assert_eq!(
-            listing(&view),
+            format_bans(&view),
             "CLIENT     RULE        UNTIL\n192.0.2.7  r           T\nkey b      r (shadow)  T\n\n\
              Showing 2 of 3 bans; see --count.\n"
         );

@@ -3,12 +3,12 @@
 use http::Method;
 use weir_admin::views::{OverrideChange, OverrideRequest, OverrideView, OverridesView};
 use weir_client::admin::{AdminClient, is_unknown_path, unsupported};
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
-use super::format::{path_of, show, truncated_table};
+use super::format::{rule_path, show, truncated_table};
 use super::units::Units;
 use crate::args::{ClientArgs, LimitsArgs};
-use crate::output::complain;
+use crate::output::print_err;
 use crate::terminal::table;
 
 const FEATURE: &str = "changes for single clients";
@@ -22,28 +22,28 @@ pub(super) async fn change(
     request: OverrideRequest,
 ) -> anyhow::Result<()> {
     let endpoint = if method == Method::POST { "ban" } else { "client" };
-    let path = format!("{}/{endpoint}", path_of(rule));
+    let path = format!("{}/{endpoint}", rule_path(rule));
     let change = send(node, method, &path, Some(request)).await?;
-    let (current, name) = (&change.current, name_of(&change.current));
+    let (current, name) = (&change.current, display_name(&change.current));
     show(args, &change, || match current.windows.is_empty() {
-        true => format!("{}: {name} is banned{}\n", current.rule, until(current)),
+        true => format!("{}: {name} is banned{}\n", current.rule, until_suffix(current)),
         false => format!(
             "{}: {name} has {}{}\n",
             current.rule,
-            units.limits(&current.rule, &current.windows),
-            until(current)
+            units.format_limits(&current.rule, &current.windows),
+            until_suffix(current)
         ),
     })?;
     if !change.is_counted {
-        complain("note: this client has no usage yet; `weir limits top` shows the names of active clients");
+        print_err("note: this client has no usage yet; `weir limits top` shows the names of active clients");
     }
     if let Some(previous) = change
         .previous
         .as_ref()
         .filter(|it| !it.windows.is_empty() && current.until.is_some())
     {
-        let limits = units.limits(&previous.rule, &previous.windows);
-        complain(format_args!(
+        let limits = units.format_limits(&previous.rule, &previous.windows);
+        print_err(format_args!(
             "note: the previous override ({limits}) will not be restored when this one expires"
         ));
     }
@@ -55,16 +55,16 @@ pub(super) async fn unset(
     args: &LimitsArgs,
     node: &mut AdminClient,
     rule: &str,
-    only: ClientArgs,
+    client: ClientArgs,
 ) -> anyhow::Result<()> {
-    let pairs = [("client", only.client), ("key", only.key)].into_iter();
+    let pairs = [("client", client.client), ("key", client.key)].into_iter();
     let pairs = pairs.filter_map(|(name, value)| Some((name, value?)));
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(pairs)
         .finish();
-    let path = format!("{}/client?{query}", path_of(rule));
+    let path = format!("{}/client?{query}", rule_path(rule));
     let change = send(node, Method::DELETE, &path, None).await?;
-    let (rule, name) = (&change.current.rule, name_of(&change.current));
+    let (rule, name) = (&change.current.rule, display_name(&change.current));
     show(args, &change, || {
         format!("{rule}: {name} has the limits of its tier again\n")
     })?;
@@ -78,7 +78,7 @@ pub(super) async fn list(
     node: &mut AdminClient,
     count: u16,
 ) -> anyhow::Result<()> {
-    let view: Option<OverridesView> = node.ask_if_known(&format!("/v1/overrides?limit={count}")).await?;
+    let view: Option<OverridesView> = node.get_if_supported(&format!("/v1/overrides?limit={count}")).await?;
     let view = view.ok_or_else(|| unsupported(FEATURE))?;
     show(args, &view, || {
         if view.overrides.is_empty() {
@@ -87,13 +87,13 @@ pub(super) async fn list(
         let mut table = table(["CLIENT", "RULE", "LIMITS", "SINCE", "UNTIL"]);
         for it in &view.overrides {
             let cells = [
-                &*name_of(it),
+                &*display_name(it),
                 &it.rule,
-                &units.limits(&it.rule, &it.windows),
+                &units.format_limits(&it.rule, &it.windows),
                 &it.since,
                 it.until.as_deref().unwrap_or("-"),
             ];
-            table.add_row(cells.map(|cell| plain(cell).into_owned()));
+            table.add_row(cells.map(|cell| sanitize(cell).into_owned()));
         }
         truncated_table(&table, view.overrides.len(), view.total, "clients")
     })
@@ -107,7 +107,7 @@ async fn send(
 ) -> anyhow::Result<OverrideChange> {
     let response = node.send(method, path, body).await?;
     anyhow::ensure!(!is_unknown_path(&response), unsupported(FEATURE));
-    weir_client::http::success(&response)?.json()
+    weir_client::http::require_ok(&response)?.json()
 }
 
 fn require_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
@@ -119,12 +119,12 @@ fn require_confirmation(change: &OverrideChange) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn name_of(view: &OverrideView) -> String {
+fn display_name(view: &OverrideView) -> String {
     view.name.clone().unwrap_or_else(|| format!("key {}", view.key))
 }
 
 /// Returns the end of an override as part of a sentence.
-pub(super) fn until(view: &OverrideView) -> String {
+pub(super) fn until_suffix(view: &OverrideView) -> String {
     view.until
         .as_ref()
         .map_or_else(String::new, |until| format!(" until {until}"))

@@ -7,12 +7,12 @@ use weir_admin::views::{
 use weir_client::admin::unsupported;
 
 use crate::args::{ClientArgs, LimitsArgs, LimitsCommand};
-use crate::commands::limits::format::{path_of, show, show_change};
-use crate::commands::limits::lookup::of_client;
-use crate::commands::limits::rules::{after_reset, change, forecast, listing};
+use crate::commands::limits::format::{rule_path, show, show_change};
+use crate::commands::limits::lookup::format_client;
+use crate::commands::limits::rules::{format_reset, change, format_preview, format_rules};
 use crate::commands::limits::units::Units;
 use crate::commands::limits::{bans, client_overrides, top};
-use crate::output::complain;
+use crate::output::print_err;
 use crate::terminal;
 
 /// Shows or changes limits through the node at `--admin`.
@@ -22,15 +22,15 @@ use crate::terminal;
 /// itself stands, and goes on spreading.
 pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
     let mut node = args.node.client()?;
-    let units = &Units::of(&mut node).await?;
+    let units = &Units::fetch(&mut node).await?;
     match args.command.clone().unwrap_or(LimitsCommand::List) {
         LimitsCommand::List => {
-            let limits: LimitsView = node.ask(Method::GET, "/v1/limits?limit=1", None::<()>).await?;
-            show(args, &limits.rules, || listing(&limits.rules, units))
+            let limits: LimitsView = node.call(Method::GET, "/v1/limits?limit=1", None::<()>).await?;
+            show(args, &limits.rules, || format_rules(&limits.rules, units))
         }
         LimitsCommand::Top { count, watch } => {
-            let look = async || Ok((top::look(&args.node, &mut node, count).await?, ()));
-            terminal::show(watch, args.json, look).await
+            let fetch = async || Ok((top::fetch(&args.node, &mut node, count).await?, ()));
+            terminal::show(watch, args.json, fetch).await
         }
         LimitsCommand::Bans { count } => bans::show_all(args, &mut node, count).await,
         LimitsCommand::Unban { rule, client, key } => {
@@ -38,20 +38,20 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         }
         LimitsCommand::Show { client } => {
             let name: String = form_urlencoded::byte_serialize(client.as_bytes()).collect();
-            let found: Option<ClientReport> = node.ask_if_known(&format!("/v1/clients?name={name}")).await?;
+            let found: Option<ClientReport> = node.get_if_supported(&format!("/v1/clients?name={name}")).await?;
             let found = found.ok_or_else(|| unsupported("client lookup"))?;
-            show(args, &found, || of_client(&found, units))
+            show(args, &found, || format_client(&found, units))
         }
         LimitsCommand::Set {
             rule,
             windows,
             only,
             keep,
-            lasting,
+            lasting: duration,
             dry_run,
         } => {
             let method = if keep { Method::PATCH } else { Method::PUT };
-            let seconds = lasting.map(|lasting| lasting.as_secs());
+            let seconds = duration.map(|duration| duration.as_secs());
             if only != ClientArgs::default() {
                 let request = OverrideRequest {
                     client: only.client,
@@ -63,20 +63,20 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             }
             let request = WindowsRequest { windows, seconds };
             if dry_run {
-                let path = format!("{}/preview", path_of(&rule));
-                let preview: PreviewView = node.ask(method, &path, Some(request)).await?;
-                return show(args, &preview, || forecast(&preview, units));
+                let path = format!("{}/preview", rule_path(&rule));
+                let preview: PreviewView = node.call(method, &path, Some(request)).await?;
+                return show(args, &preview, || format_preview(&preview, units));
             }
             // A rule that is not there is refused by the change, which knows more to say.
-            let former: Option<RuleView> = match lasting {
-                Some(_) => node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok(),
+            let previous: Option<RuleView> = match duration {
+                Some(_) => node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok(),
                 None => None,
             };
             change(&mut node, args, units, method, &rule, Some(request)).await?;
-            if let Some(former) = former.filter(|former| former.change.is_some()) {
-                complain(format_args!(
+            if let Some(previous) = previous.filter(|previous| previous.change.is_some()) {
+                print_err(format_args!(
                     "the previous override ({}) will not be restored when this one expires",
-                    units.limits(&rule, &former.windows)
+                    units.format_limits(&rule, &previous.windows)
                 ));
             }
             Ok(())
@@ -86,9 +86,9 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
         }
         LimitsCommand::Unset { rule, .. } => {
             // The change explains an unknown rule better.
-            let current: Option<RuleView> = node.ask(Method::GET, &path_of(&rule), None::<()>).await.ok();
+            let current: Option<RuleView> = node.call(Method::GET, &rule_path(&rule), None::<()>).await.ok();
             if let Some(current) = current.filter(|it| it.change.is_none() && it.unaware.is_empty()) {
-                let windows = units.limits(&rule, &current.windows);
+                let windows = units.format_limits(&rule, &current.windows);
                 anyhow::bail!(
                     "{rule}: nothing changed, because the rule has no override: {windows} as configured"
                 );
@@ -100,9 +100,9 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             rule,
             client,
             key,
-            lasting,
+            lasting: duration,
         } => {
-            let (windows, seconds) = (Vec::new(), Some(lasting.as_secs()));
+            let (windows, seconds) = (Vec::new(), Some(duration.as_secs()));
             let request = OverrideRequest {
                 client,
                 key,
@@ -112,11 +112,11 @@ pub async fn run(args: &LimitsArgs) -> anyhow::Result<()> {
             client_overrides::change(args, units, &mut node, (Method::POST, &rule), request).await
         }
         LimitsCommand::Reset { rule, client, key } => {
-            let path = format!("{}/reset", path_of(&rule));
-            let who = ResetRequest { client, key };
-            let reset: ResetView = node.ask(Method::POST, &path, Some(who)).await?;
+            let path = format!("{}/reset", rule_path(&rule));
+            let target = ResetRequest { client, key };
+            let reset: ResetView = node.call(Method::POST, &path, Some(target)).await?;
             let failure = "nothing changed, because no usage is recorded under this name: check it with `weir limits top`";
-            let outcome = reset.is_counted.then(|| after_reset(&reset, units));
+            let outcome = reset.is_counted.then(|| format_reset(&reset, units));
             show_change(args, &reset, outcome.ok_or((&*rule, failure)))
         }
     }

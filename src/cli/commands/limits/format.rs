@@ -7,15 +7,15 @@ use weir_admin::views::LimitView;
 use crate::args::LimitsArgs;
 use crate::commands::limits::units::Units;
 use crate::output::{print, print_json};
-use crate::terminal::text;
+use crate::terminal::table_text;
 
 pub(super) fn show(
     args: &LimitsArgs,
-    answer: &impl Serialize,
+    response: &impl Serialize,
     text: impl FnOnce() -> String,
 ) -> anyhow::Result<()> {
     if args.json {
-        print_json(serde_json::to_string_pretty(answer)?)
+        print_json(serde_json::to_string_pretty(response)?)
     } else {
         print(text())
     }
@@ -24,35 +24,35 @@ pub(super) fn show(
 /// Like [`show`], and fails with the rule and the reason in `outcome` if the command changed nothing.
 pub(super) fn show_change(
     args: &LimitsArgs,
-    answer: &impl Serialize,
+    response: &impl Serialize,
     outcome: Result<String, (&str, &str)>,
 ) -> anyhow::Result<()> {
-    show(args, answer, || outcome.clone().unwrap_or_default())?;
+    show(args, response, || outcome.clone().unwrap_or_default())?;
     outcome
         .map(drop)
         .map_err(|(rule, reason)| anyhow::anyhow!("{rule}: {reason}"))
 }
 
 /// The path of a rule, whose name may hold anything.
-pub(super) fn path_of(rule: &str) -> String {
+pub(super) fn rule_path(rule: &str) -> String {
     let encoded: String = form_urlencoded::byte_serialize(rule.as_bytes()).collect();
     // Forms write a space as `+`, which a path does not know.
     format!("/v1/limits/{}", encoded.replace('+', "%20"))
 }
 
 /// Such as `4 of 5/minute`.
-pub(super) fn used(limit: &LimitView, units: &Units) -> String {
+pub(super) fn format_usage(limit: &LimitView, units: &Units) -> String {
     let period = limit.period.as_deref().unwrap_or("?");
     let rule = limit.rule.as_deref().unwrap_or_default();
     match limit.limit {
-        Some(most) => amount(units, rule, (limit.total, most), period),
+        Some(max) => format_amount(units, rule, (limit.total, max), period),
         None => format!("{} per {period}", limit.total),
     }
 }
 
 /// Formats `count` of a `limit` in its unit. `period` is that of [`LimitView`].
-pub(super) fn amount(units: &Units, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
-    let [count, limit] = [count, limit].map(|number| units.number(rule, period, number));
+pub(super) fn format_amount(units: &Units, rule: &str, (count, limit): (u64, u64), period: &str) -> String {
+    let [count, limit] = [count, limit].map(|number| units.format_number(rule, period, number));
     match period {
         "rate" if units.counts_money(rule) => format!("{count} of {limit} burst"),
         "rate" => format!("{count} of {limit} tokens"),
@@ -71,7 +71,7 @@ pub(super) fn is_window(limit: &LimitView) -> bool {
 }
 
 /// Returns `reset`, or a dash for limits that free up when requests end.
-pub(super) fn reset_of(limit: &LimitView, reset: String) -> String {
+pub(super) fn reset_cell(limit: &LimitView, reset: String) -> String {
     match limit.period.as_deref() {
         Some("concurrent" | "queue") => "-".to_owned(),
         _ => reset,
@@ -80,7 +80,7 @@ pub(super) fn reset_of(limit: &LimitView, reset: String) -> String {
 
 /// Returns the text of `table`, with a note if it has only `shown` of `total` rows.
 pub(super) fn truncated_table(table: &Table, shown: usize, total: u64, noun: &str) -> String {
-    let text = text(table);
+    let text = table_text(table);
     match (shown as u64) < total {
         true => format!("{text}\nShowing {shown} of {total} {noun}; see --count.\n"),
         false => text,

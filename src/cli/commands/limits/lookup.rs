@@ -2,48 +2,48 @@
 
 use std::time::Duration;
 
-use weir_admin::status::lasting;
+use weir_admin::status::format_duration;
 use weir_admin::views::{ClientReport, ClientWindowView, LimitView};
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 
 use crate::commands::limits::client_overrides;
-use crate::commands::limits::format::{reset_of, used};
+use crate::commands::limits::format::{reset_cell, format_usage};
 use crate::commands::limits::units::Units;
-use crate::terminal::{table, text};
+use crate::terminal::{table, table_text};
 
 /// Describes what the next request of a client would meet.
-fn verdict(view: &ClientReport) -> String {
-    let name = plain(&view.client);
+fn next_outcome(view: &ClientReport) -> String {
+    let name = sanitize(&view.client);
     if let Some(list) = &view.rejected_by {
         return format!(
             "{name} is rejected with 403 by the deny list of \"{}\".",
-            plain(list)
+            sanitize(list)
         );
     }
     let is = |window: &ClientWindowView, period: &str| window.counted.period.as_deref() == Some(period);
-    let stops = view
+    let blockers = view
         .windows
         .iter()
         .filter(|window| !window.admits && !window.shadow);
-    let Some(stop) = stops.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
+    let Some(blocker) = blockers.max_by_key(|window| (is(window, "ban"), window.reset_seconds)) else {
         return format!("The next request from {name} will be admitted.");
     };
-    let rule = plain(stop.counted.rule.as_deref().unwrap_or("?"));
-    let key = other_key(view, &stop.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
-    let time = lasting(Duration::from_secs(stop.reset_seconds));
-    if is(stop, "ban") {
+    let rule = sanitize(blocker.counted.rule.as_deref().unwrap_or("?"));
+    let key = distinct_key(view, &blocker.counted).map_or_else(String::new, |key| format!(" (key: {key})"));
+    let time = format_duration(Duration::from_secs(blocker.reset_seconds));
+    if is(blocker, "ban") {
         return format!("{name} is banned by rule \"{rule}\"{key} for another {time}.");
     }
     let has_queue = view
         .windows
         .iter()
-        .any(|window| is(window, "queue") && window.counted.rule == stop.counted.rule);
+        .any(|window| is(window, "queue") && window.counted.rule == blocker.counted.rule);
     let queue = if has_queue {
         " Its requests may wait in the rule's queue."
     } else {
         ""
     };
-    if is(stop, "concurrent") {
+    if is(blocker, "concurrent") {
         format!("{name} is using all concurrency slots of rule \"{rule}\"{key}.{queue}")
     } else {
         format!("{name} is rate limited by rule \"{rule}\"{key} for another {time}.{queue}")
@@ -51,7 +51,7 @@ fn verdict(view: &ClientReport) -> String {
 }
 
 /// Returns the name of the key of `limit`, if it has several parts or is shared with other clients.
-fn other_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
+fn distinct_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
     let by = limit.by.as_deref()?;
     let is_other = by.contains('+')
         || [
@@ -65,13 +65,13 @@ fn other_key(view: &ClientReport, limit: &LimitView) -> Option<String> {
         ]
         .contains(&by);
     let name = limit.name.as_ref().unwrap_or(&limit.key);
-    (is_other && *name != view.client).then(|| plain(name).into_owned())
+    (is_other && *name != view.client).then(|| sanitize(name).into_owned())
 }
 
-pub(super) fn of_client(view: &ClientReport, units: &Units) -> String {
-    let name = plain(&view.client);
+pub(super) fn format_client(view: &ClientReport, units: &Units) -> String {
+    let name = sanitize(&view.client);
     if view.windows.is_empty() && view.rejected_by.is_some() {
-        return format!("{}\n", verdict(view));
+        return format!("{}\n", next_outcome(view));
     }
     if view.windows.is_empty() {
         return format!(
@@ -83,24 +83,24 @@ pub(super) fn of_client(view: &ClientReport, units: &Units) -> String {
         format!(
             "Rule \"{}\" has a runtime limit for it: {}{}.",
             it.rule,
-            units.limits(&it.rule, &it.windows),
-            client_overrides::until(it)
+            units.format_limits(&it.rule, &it.windows),
+            client_overrides::until_suffix(it)
         )
     });
-    let lines = [verdict(view)].into_iter().chain(overrides);
+    let lines = [next_outcome(view)].into_iter().chain(overrides);
     let lines = lines.chain(view.notes.iter().cloned());
-    let mut out: String = lines.map(|line| plain(&line).into_owned() + "\n").collect();
+    let mut out: String = lines.map(|line| sanitize(&line).into_owned() + "\n").collect();
     out.push('\n');
     let mut table = table(["RULE", "USED", "REMAINING", "RESETS IN", "MODE", "ADMITTED BY"]);
     for window in &view.windows {
         let counted = &window.counted;
         let [rule, period] = [&counted.rule, &counted.period].map(|text| text.as_deref().unwrap_or_default());
-        let number = |number| units.number(rule, period, number);
-        let nodes = counted.replicas.iter().filter(|(_, said)| said.admitted > 0);
+        let number = |number| units.format_number(rule, period, number);
+        let nodes = counted.replicas.iter().filter(|(_, counts)| counts.admitted > 0);
         let nodes: Vec<_> = nodes
-            .map(|(replica, said)| {
+            .map(|(replica, counts)| {
                 let node = replica.split('/').next().unwrap_or(replica);
-                format!("{node}: {}", number(said.admitted))
+                format!("{node}: {}", number(counts.admitted))
             })
             .collect();
         let mode = match window.shadow {
@@ -110,16 +110,16 @@ pub(super) fn of_client(view: &ClientReport, units: &Units) -> String {
         table.add_row(
             [
                 counted.rule.clone().unwrap_or_default()
-                    + &other_key(view, counted).map_or_else(String::new, |key| format!(" ({key})")),
-                used(counted, units),
+                    + &distinct_key(view, counted).map_or_else(String::new, |key| format!(" ({key})")),
+                format_usage(counted, units),
                 counted.remaining.map_or(String::new(), number),
-                reset_of(counted, lasting(Duration::from_secs(window.reset_seconds))),
+                reset_cell(counted, format_duration(Duration::from_secs(window.reset_seconds))),
                 mode,
                 nodes.join(", "),
             ]
-            .map(|cell| plain(&cell).into_owned()),
+            .map(|cell| sanitize(&cell).into_owned()),
         );
     }
-    out.push_str(&text(&table));
+    out.push_str(&table_text(&table));
     out
 }

@@ -14,29 +14,29 @@ use crate::args::AdminNode;
 const PEERS_MAX: usize = 16;
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The result of [`ask`].
-pub(super) struct Answers<T> {
+/// The result of [`query`].
+pub(super) struct PeerResponses<T> {
     /// Of the peers that answered in time.
-    pub(super) answers: Vec<T>,
+    pub(super) responses: Vec<T>,
     /// The number of live peers.
-    pub(super) live: usize,
+    pub(super) live_peers: usize,
 }
 
 /// Puts `question` to the live peers of `node` whose IDs pass `is_needed`.
-pub(super) async fn ask<T, F>(
-    asked: &AdminNode,
+pub(super) async fn query<T, F>(
+    target: &AdminNode,
     node: &mut AdminClient,
     is_needed: impl Fn(&str) -> bool,
-    question: impl Fn(AdminClient) -> F,
-) -> anyhow::Result<Answers<T>>
+    request: impl Fn(AdminClient) -> F,
+) -> anyhow::Result<PeerResponses<T>>
 where
     T: Send + 'static,
     F: Future<Output = anyhow::Result<T>> + Send + 'static,
 {
-    let peers: PeersView = node.ask(Method::GET, "/v1/peers", None::<()>).await?;
+    let peers: PeersView = node.call(Method::GET, "/v1/peers", None::<()>).await?;
     let live = peers.peers.iter().filter(|peer| peer.state == NodeState::Live);
-    let mut answers = JoinSet::new();
-    let token = asked.bearer_token()?;
+    let mut responses = JoinSet::new();
+    let token = target.bearer_token()?;
     // Whoever can write gossip could have the token sent to himself.
     if token.is_none() || peers.this.gossip_key.is_some() {
         for address in live
@@ -46,12 +46,12 @@ where
             .take(PEERS_MAX)
         {
             let peer = AdminClient::new(&address, token.as_deref())?;
-            answers.spawn(tokio::time::timeout(PEER_TIMEOUT, question(peer)));
+            responses.spawn(tokio::time::timeout(PEER_TIMEOUT, request(peer)));
         }
     }
-    Ok(Answers {
-        answers: answers.join_all().await.into_iter().flatten().flatten().collect(),
-        live: live.count(),
+    Ok(PeerResponses {
+        responses: responses.join_all().await.into_iter().flatten().flatten().collect(),
+        live_peers: live.count(),
     })
 }
 

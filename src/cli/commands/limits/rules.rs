@@ -5,16 +5,16 @@ use std::time::Duration;
 use http::Method;
 use weir_admin::views::{PreviewView, ResetView, ResetWindowView, RuleSource, RuleView, WindowsRequest};
 use weir_client::admin::AdminClient;
-use weir_core::text::plain;
+use weir_core::text::sanitize;
 use weir_core::{LimitKind, SyncMode, WindowLimit};
 
 use crate::args::LimitsArgs;
-use crate::commands::limits::format::{amount, path_of, show};
+use crate::commands::limits::format::{format_amount, rule_path, show};
 use crate::commands::limits::units::Units;
-use crate::terminal::{table, text};
+use crate::terminal::{table, table_text};
 
 /// How long a change may take to reach every live node: fifty rounds of gossip at its default pace.
-const SPREAD_TIMEOUT: Duration = Duration::from_secs(5);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two looks at who knows.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -28,41 +28,41 @@ pub(super) async fn change(
     rule: &str,
     body: Option<WindowsRequest>,
 ) -> anyhow::Result<()> {
-    let path = path_of(rule);
-    let mut view: RuleView = node.ask(method, &path, body).await?;
+    let path = rule_path(rule);
+    let mut view: RuleView = node.call(method, &path, body).await?;
     let polling = async {
         while !view.unaware.is_empty() {
             tokio::time::sleep(POLL_INTERVAL).await;
-            view = node.ask(Method::GET, &path, None::<()>).await?;
+            view = node.call(Method::GET, &path, None::<()>).await?;
         }
         anyhow::Ok(())
     };
-    if let Ok(outcome) = tokio::time::timeout(SPREAD_TIMEOUT, polling).await {
+    if let Ok(outcome) = tokio::time::timeout(PROPAGATION_TIMEOUT, polling).await {
         outcome?;
-        return show(args, &view, || after_change(&view, units));
+        return show(args, &view, || format_change(&view, units));
     }
     anyhow::bail!(
         "{}: the change is stored and still propagating, but these nodes did not acknowledge it within \
-         {SPREAD_TIMEOUT:?}: {}",
-        after_change(&view, units).trim_end(),
+         {PROPAGATION_TIMEOUT:?}: {}",
+        format_change(&view, units).trim_end(),
         view.unaware.join(", ")
     )
 }
 
-pub(super) fn after_change(view: &RuleView, units: &Units) -> String {
+pub(super) fn format_change(view: &RuleView, units: &Units) -> String {
     if view.windows.is_empty() {
         return format!(
             "{}: override removed; this node's configuration has no such rule\n",
             view.name
         );
     }
-    let windows = units.limits(&view.name, &view.windows);
+    let windows = units.format_limits(&view.name, &view.windows);
     let origin = match (view.source, &view.until) {
         (RuleSource::Configuration, _) => " as configured".to_owned(),
         (RuleSource::Live, Some(until)) => match &view.change {
             Some(change) => format!(
                 " until {until} (then {} as configured)",
-                units.limits(&view.name, &change.configured)
+                units.format_limits(&view.name, &change.configured)
             ),
             None => format!(" until {until}"),
         },
@@ -82,13 +82,13 @@ pub(super) fn after_change(view: &RuleView, units: &Units) -> String {
     }
 }
 
-pub(super) fn after_reset(view: &ResetView, units: &Units) -> String {
-    let left = |it: &ResetWindowView| amount(units, &view.rule, (it.remaining, it.limit), &it.period);
+pub(super) fn format_reset(view: &ResetView, units: &Units) -> String {
+    let left = |it: &ResetWindowView| format_amount(units, &view.rule, (it.remaining, it.limit), &it.period);
     let left: Vec<_> = view.windows.iter().map(left).collect();
     format!("{}: reset; {} remaining\n", view.rule, left.join(", "))
 }
 
-pub(super) fn listing(rules: &[RuleView], units: &Units) -> String {
+pub(super) fn format_rules(rules: &[RuleView], units: &Units) -> String {
     if rules.is_empty() {
         return "no rate limit rules are configured\n".to_owned();
     }
@@ -98,20 +98,20 @@ pub(super) fn listing(rules: &[RuleView], units: &Units) -> String {
             Some(scope) => format!("{}, {scope}", rule.by),
             None => rule.by.clone(),
         };
-        let windows = units.limits(&rule.name, &rule.windows);
+        let windows = units.format_limits(&rule.name, &rule.windows);
         let cells = [
             &rule.name,
             &by,
             &windows,
             &rule.mode.to_string(),
-            &origin(rule, units),
+            &format_source(rule, units),
         ];
-        table.add_row(cells.map(|cell| plain(cell)));
+        table.add_row(cells.map(|cell| sanitize(cell)));
     }
-    text(&table)
+    table_text(&table)
 }
 
-fn origin(rule: &RuleView, units: &Units) -> String {
+fn format_source(rule: &RuleView, units: &Units) -> String {
     let mut parts = Vec::from_iter(rule.shadow.then(|| "shadow".to_owned()));
     parts.push(match &rule.change {
         None => "configuration".to_owned(),
@@ -119,7 +119,7 @@ fn origin(rule: &RuleView, units: &Units) -> String {
             "override set on {} at {}; configured: {}",
             change.by_node,
             rule.since.as_deref().unwrap_or("?"),
-            units.limits(&rule.name, &change.configured)
+            units.format_limits(&rule.name, &change.configured)
         ),
     });
     parts.extend(rule.until.iter().map(|until| format!("until {until}")));
@@ -132,31 +132,31 @@ fn origin(rule: &RuleView, units: &Units) -> String {
     parts.join("; ")
 }
 
-pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
-    let in_unit = |limit: String| units.limits(&preview.rule, &[limit]);
+pub(super) fn format_preview(preview: &PreviewView, units: &Units) -> String {
+    let in_unit = |limit: String| units.format_limits(&preview.rule, &[limit]);
     let mut out = format!(
         "{}: dry run, the limit is still {}. Effect of the change:\n",
-        plain(&preview.rule),
-        units.limits(&preview.rule, &preview.windows)
+        sanitize(&preview.rule),
+        units.format_limits(&preview.rule, &preview.windows)
     );
     let mut table = table(["LIMIT", "CLIENTS", "DENIED NOW", "DENIED AFTER"]);
-    let known = preview.windows.iter().filter_map(|text| text.parse().ok());
-    let known: Vec<WindowLimit> = known.collect();
-    let mut dropped = known.clone();
+    let current = preview.windows.iter().filter_map(|text| text.parse().ok());
+    let current: Vec<WindowLimit> = current.collect();
+    let mut dropped = current.clone();
     for window in &preview.changed {
         let counts = [window.clients, window.denied, window.would_be_denied].map(|count| count.to_string());
         let limit = window.window.parse::<WindowLimit>().ok();
-        dropped.retain(|known| limit.is_none_or(|limit| !known.replaces(limit)));
+        dropped.retain(|current| limit.is_none_or(|limit| !current.replaces(limit)));
         let cells = match limit {
             Some(limit) if matches!(limit.kind(), LimitKind::Ban { .. }) => ["-"; 3],
-            Some(limit) if known.iter().any(|known| keeps_usage(*known, limit)) => {
+            Some(limit) if current.iter().any(|current| keeps_usage(*current, limit)) => {
                 counts.each_ref().map(String::as_str)
             }
             _ => ["not counted yet", "-", "unknown"],
         };
         table.add_row([&*in_unit(window.window.clone()), cells[0], cells[1], cells[2]]);
     }
-    out.push_str(&text(&table));
+    out.push_str(&table_text(&table));
     for dropped in dropped {
         let dropped = in_unit(dropped.to_string());
         out += &format!("{dropped} would be removed; use --keep to retain it.\n");
@@ -165,8 +165,8 @@ pub(super) fn forecast(preview: &PreviewView, units: &Units) -> String {
 }
 
 /// Returns whether `changed` takes over the usage of `known`. A bucket with another period starts full.
-fn keeps_usage(known: WindowLimit, changed: WindowLimit) -> bool {
-    known.replaces(changed) && (known.period == changed.period || changed.kind() == LimitKind::Queue)
+fn keeps_usage(current: WindowLimit, changed: WindowLimit) -> bool {
+    current.replaces(changed) && (current.period == changed.period || changed.kind() == LimitKind::Queue)
 }
 
 #[cfg(test)]
@@ -211,7 +211,7 @@ mod tests {
         changed.from = Some("T".to_owned());
         changed.unaware = vec!["b".to_owned()];
         assert_eq!(
-            words(&listing(&[rule(), changed], &Units::default())),
+            words(&format_rules(&[rule(), changed], &Units::default())),
             [
                 "RULE BY LIMITS MODE SOURCE",
                 "per-client ip, route api 10/minute, 50/hour gossip configuration",
@@ -225,18 +225,18 @@ mod tests {
     fn a_change_says_when_it_holds_and_a_reset_what_is_left() {
         let mut view = rule();
         assert_eq!(
-            after_change(&view, &Units::default()),
+            format_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour as configured, active\n"
         );
         view.source = RuleSource::Live;
         view.from = Some("2026-01-05T12:00:05Z".to_owned());
         assert_eq!(
-            after_change(&view, &Units::default()),
+            format_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour, active for windows that start after 2026-01-05T12:00:05Z\n"
         );
         (view.from, view.mode, view.unaware) = (None, SyncMode::Bounded, vec!["b".to_owned()]);
         assert_eq!(
-            after_change(&view, &Units::default()),
+            format_change(&view, &Units::default()),
             "per-client: 10/minute, 50/hour, active once all live nodes acknowledge it; until then, new windows \
              use the lower limit\n"
         );
@@ -253,13 +253,13 @@ mod tests {
             windows: vec![window],
         };
         assert_eq!(
-            after_reset(&reset, &Units::default()),
+            format_reset(&reset, &Units::default()),
             "r: reset; 10 of 10/minute remaining\n"
         );
     }
 
     #[test]
     fn the_name_of_a_rule_is_encoded_in_its_path() {
-        assert_eq!(path_of("a b/c%+"), "/v1/limits/a%20b%2Fc%25%2B");
+        assert_eq!(rule_path("a b/c%+"), "/v1/limits/a%20b%2Fc%25%2B");
     }
 }

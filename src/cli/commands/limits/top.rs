@@ -9,51 +9,51 @@ use std::collections::{BTreeMap, BTreeSet};
 use http::{Method, StatusCode};
 use weir_admin::views::{ClusterRanking, ClusterRow as Row, LimitView, RankedView};
 use weir_client::admin::AdminClient;
-use weir_client::http::success;
-use weir_core::text::plain;
+use weir_client::http::require_ok;
+use weir_core::text::sanitize;
 
-use super::format::{is_window, reset_of, used};
+use super::format::{is_window, reset_cell, format_usage};
 use super::peers;
 use super::units::Units;
 use crate::args::AdminNode;
-use crate::terminal::{Shown, table, text};
+use crate::terminal::{Rendered, table, table_text};
 
 /// The ranking of one node, with what others add to it.
 struct Ranking {
     rows: Vec<Row>,
     /// The nodes whose denials are in it.
-    told_by: BTreeSet<String>,
+    reporters: BTreeSet<String>,
     units: Units,
 }
 
 /// The `count` fullest limits that `node` knows.
-pub(super) async fn look(asked: &AdminNode, node: &mut AdminClient, count: u16) -> anyhow::Result<Shown> {
-    let mut ranking = Ranking::of(fullest(node, count).await?);
-    let ask = move |mut peer: AdminClient| async move { fullest(&mut peer, count).await };
+pub(super) async fn fetch(target: &AdminNode, node: &mut AdminClient, count: u16) -> anyhow::Result<Rendered> {
+    let mut ranking = Ranking::new(fetch_ranking(node, count).await?);
+    let query = move |mut peer: AdminClient| async move { fetch_ranking(&mut peer, count).await };
     let has_names = ranking.rows.iter().all(|row| row.ranked.counted.name.is_some());
-    let is_needed = |peer: &str| !has_names || !ranking.told_by.contains(peer);
-    let peers = peers::ask(asked, node, is_needed, ask).await?;
+    let is_needed = |peer: &str| !has_names || !ranking.reporters.contains(peer);
+    let peers = peers::query(target, node, is_needed, query).await?;
     // Who does not answer is left out, and the screen says so.
-    for theirs in peers.answers {
-        ranking.add(theirs);
+    for remote in peers.responses {
+        ranking.merge(remote);
     }
     ranking.rows.truncate(count.into());
-    Ok(Shown {
-        text: ranking.screen(1 + peers.live),
+    Ok(Rendered {
+        text: ranking.render(1 + peers.live_peers),
         json: serde_json::to_string_pretty(&ranking.rows)?,
     })
 }
 
 /// The `count` fullest counters. A node of the first release ranks them by their hits alone.
-async fn fullest(node: &mut AdminClient, count: u16) -> anyhow::Result<ClusterRanking> {
+async fn fetch_ranking(node: &mut AdminClient, count: u16) -> anyhow::Result<ClusterRanking> {
     let path = format!("/v1/limits?limit={count}");
-    let answer = node
+    let response = node
         .send(Method::GET, &format!("{path}&sort=share"), None::<()>)
         .await?;
-    if answer.status == StatusCode::BAD_REQUEST {
-        return node.ask(Method::GET, &path, None::<()>).await;
+    if response.status == StatusCode::BAD_REQUEST {
+        return node.call(Method::GET, &path, None::<()>).await;
     }
-    success(&answer)?.json()
+    require_ok(&response)?.json()
 }
 
 /// Older versions report only their own denials.
@@ -65,17 +65,17 @@ fn with_denials(row: Row) -> Row {
 }
 
 impl Ranking {
-    fn of(view: ClusterRanking) -> Self {
+    fn new(view: ClusterRanking) -> Self {
         Self {
             rows: view.limits.into_iter().map(with_denials).collect(),
-            told_by: view.node_id.into_iter().chain(view.answered).collect(),
+            reporters: view.node_id.into_iter().chain(view.answered).collect(),
             units: Units(view.money_rules),
         }
     }
 
-    fn add(&mut self, theirs: ClusterRanking) {
+    fn merge(&mut self, remote: ClusterRanking) {
         // Where nodes have their admin API on loopback, the address of each leads to the one on this machine.
-        let is_new = theirs.node_id.is_none_or(|node| self.told_by.insert(node));
+        let is_new = remote.node_id.is_none_or(|node| self.reporters.insert(node));
         let counter = |limit: &LimitView| {
             (
                 limit.key.clone(),
@@ -84,24 +84,24 @@ impl Ranking {
                 is_window(limit).then(|| limit.window_start.clone()),
             )
         };
-        let theirs = theirs
+        let remote = remote
             .limits
             .into_iter()
             .map(|row| (counter(&row.ranked.counted), row.ranked));
-        let mut theirs: BTreeMap<_, _> = theirs.collect();
+        let mut remote: BTreeMap<_, _> = remote.collect();
         for Row { ranked, denied } in &mut self.rows {
-            if let Some(told) = theirs.remove(&counter(&ranked.counted)) {
-                *denied = denied.saturating_add(if is_new { told.denied_here } else { 0 });
-                let name = ranked.counted.name.take().or_else(|| told.counted.name.clone());
+            if let Some(peer_row) = remote.remove(&counter(&ranked.counted)) {
+                *denied = denied.saturating_add(if is_new { peer_row.denied_here } else { 0 });
+                let name = ranked.counted.name.take().or_else(|| peer_row.counted.name.clone());
                 // A queue is local, and a node without requests can lag behind on slots and tokens.
-                if is_new && !is_window(&told.counted) && told.counted.total > ranked.counted.total {
-                    ranked.counted = told.counted;
+                if is_new && !is_window(&peer_row.counted) && peer_row.counted.total > ranked.counted.total {
+                    ranked.counted = peer_row.counted;
                 }
                 ranked.counted.name = name;
             }
         }
         // A node has the windows of all keys, but other limits only for the keys that it has seen.
-        let others = theirs
+        let others = remote
             .into_values()
             .filter(|row| is_new && !is_window(&row.counted));
         self.rows
@@ -117,7 +117,7 @@ impl Ranking {
     }
 
     /// For a cluster of so many `nodes`.
-    fn screen(&self, nodes: usize) -> String {
+    fn render(&self, nodes: usize) -> String {
         if self.rows.is_empty() {
             return "no active counters\n".to_owned();
         }
@@ -126,20 +126,20 @@ impl Ranking {
             let limit = &ranked.counted;
             let rule = limit.rule.clone().unwrap_or_else(|| "?".to_owned());
             let cells = [
-                client(limit),
+                client_label(limit),
                 rule,
-                used(limit, &self.units),
-                share(ranked),
+                format_usage(limit, &self.units),
+                usage_cell(ranked),
                 denied.to_string(),
-                reset_of(limit, limit.window_end.clone()),
+                reset_cell(limit, limit.window_end.clone()),
             ];
-            table.add_row(cells.map(|cell| plain(&cell).into_owned()));
+            table.add_row(cells.map(|cell| sanitize(&cell).into_owned()));
         }
-        let mut out = text(&table);
-        if self.told_by.len() < nodes {
+        let mut out = table_text(&table);
+        if self.reporters.len() < nodes {
             out.push_str(&format!(
                 "\nDenial counts cover {} of {nodes} nodes. Use --admin to query another node.\n",
-                self.told_by.len()
+                self.reporters.len()
             ));
         }
         if self.rows.iter().any(|row| row.ranked.counted.name.is_none()) {
@@ -150,7 +150,7 @@ impl Ranking {
 }
 
 /// How much of the limit is used, and whether the client is denied.
-fn share(ranked: &RankedView) -> String {
+fn usage_cell(ranked: &RankedView) -> String {
     let limit = &ranked.counted;
     match limit.remaining {
         Some(0) if ranked.shadow => "would be denied".to_owned(),
@@ -164,7 +164,7 @@ fn percent(limit: &LimitView) -> Option<u128> {
 }
 
 /// Its key, where the node has not seen it lately.
-fn client(limit: &LimitView) -> String {
+fn client_label(limit: &LimitView) -> String {
     limit.name.clone().unwrap_or_else(|| format!("key {}", limit.key))
 }
 
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     /// What `node` says of clients at their limit, and how often it denied each.
-    fn told(node: &str, clients: [(&str, u64); 2]) -> ClusterRanking {
+    fn peer_row(node: &str, clients: [(&str, u64); 2]) -> ClusterRanking {
         let limits = clients.map(|(name, denied)| {
             json!({
                 "key": name, "name": name, "rule": "r", "period": "day", "window_start": "S", "window_end": "E",
@@ -187,42 +187,42 @@ mod tests {
 
     #[test]
     fn denials_add_up_once_for_each_node_and_missing_nodes_are_told_of() {
-        let here = told("a", [("x", 3), ("y", 1)]);
-        let mut ranking = Ranking::of(here.clone());
-        ranking.add(here);
-        ranking.add(told("b", [("y", 9), ("z", 1)]));
+        let here = peer_row("a", [("x", 3), ("y", 1)]);
+        let mut ranking = Ranking::new(here.clone());
+        ranking.merge(here);
+        ranking.merge(peer_row("b", [("y", 9), ("z", 1)]));
         let rows = "CLIENT  RULE  USED                DENIALS  RESETS AT\n\
                     y       r     5 of 5/day  DENIED  10       E\n\
                     x       r     5 of 5/day  DENIED  3        E\n";
-        assert_eq!(ranking.screen(2), rows);
-        assert!(ranking.screen(3).contains("cover 2 of 3 nodes"));
+        assert_eq!(ranking.render(2), rows);
+        assert!(ranking.render(3).contains("cover 2 of 3 nodes"));
     }
 
     #[test]
     fn slots_that_only_another_node_has_seen_are_added() {
         let slots = |node, total| {
-            let mut view = told(node, [("z", 2), ("w", 0)]);
+            let mut view = peer_row(node, [("z", 2), ("w", 0)]);
             let limit = &mut view.limits[0].ranked.counted;
             (limit.period, limit.window_start) = (Some("concurrent".to_owned()), node.to_owned());
             (limit.total, limit.remaining) = (total, Some(5 - total));
             view
         };
-        let mut ranking = Ranking::of(told("a", [("x", 3), ("y", 1)]));
-        ranking.add(slots("b", 4));
-        ranking.add(slots("c", 5));
-        let screen = ranking.screen(3);
-        let lines: Vec<_> = screen.lines().collect();
+        let mut ranking = Ranking::new(peer_row("a", [("x", 3), ("y", 1)]));
+        ranking.merge(slots("b", 4));
+        ranking.merge(slots("c", 5));
+        let render = ranking.render(3);
+        let lines: Vec<_> = render.lines().collect();
         assert_eq!(
             (lines.len(), lines[1]),
             (4, "z       r     5 of 5 slots  DENIED  4        -"),
-            "{screen}"
+            "{render}"
         );
     }
 
     #[test]
     fn a_rule_that_only_observes_is_not_said_to_deny() {
-        let mut row = told("a", [("x", 0), ("y", 0)]).limits.remove(0).ranked;
+        let mut row = peer_row("a", [("x", 0), ("y", 0)]).limits.remove(0).ranked;
         row.shadow = true;
-        assert_eq!(share(&row), "would be denied");
+        assert_eq!(usage_cell(&row), "would be denied");
     }
 }

@@ -10,8 +10,8 @@ pub(crate) struct Units(pub(super) Vec<String>);
 
 impl Units {
     /// Asks `node`. Older versions report no units.
-    pub(crate) async fn of(node: &mut AdminClient) -> anyhow::Result<Self> {
-        let view: Option<UnitsView> = node.ask_if_known("/v1/units").await?;
+    pub(crate) async fn fetch(node: &mut AdminClient) -> anyhow::Result<Self> {
+        let view: Option<UnitsView> = node.get_if_supported("/v1/units").await?;
         Ok(Self(view.map(|view| view.money_rules).unwrap_or_default()))
     }
 
@@ -20,15 +20,15 @@ impl Units {
     }
 
     /// Formats a number under the limit of `rule` with this `period`. Slots, queues and bans count requests.
-    pub(crate) fn number(&self, rule: &str, period: &str, number: u64) -> String {
+    pub(crate) fn format_number(&self, rule: &str, period: &str, number: u64) -> String {
         match self.counts_money(rule) && !matches!(period, "concurrent" | "queue" | "ban") {
             true => Money(number).to_string(),
             false => number.to_string(),
         }
     }
 
-    /// Joins the texts of some `limits` of `rule`.
-    pub(super) fn limits(&self, rule: &str, limits: &[String]) -> String {
+    /// Joins the texts of some `format_limits` of `rule`.
+    pub(super) fn format_limits(&self, rule: &str, limits: &[String]) -> String {
         let in_unit = |text: &String| match text.parse() {
             Ok(limit) if self.counts_money(rule) => Money::limit_text(limit),
             _ => text.clone(),

@@ -12,7 +12,7 @@ fn rng() -> StdRng {
     StdRng::seed_from_u64(7)
 }
 
-fn ring_of(seeds: &[u64]) -> Keyring {
+fn keyring(seeds: &[u64]) -> Keyring {
     let lines: String = seeds
         .iter()
         .map(|seed| GossipKey::generate(&mut StdRng::seed_from_u64(*seed)).to_base64() + "\n")
@@ -21,7 +21,7 @@ fn ring_of(seeds: &[u64]) -> Keyring {
 }
 
 fn sealed(seeds: &[u64], cluster: &str) -> Envelope {
-    Envelope::sealed(&ring_of(seeds), cluster)
+    Envelope::sealed(&keyring(seeds), cluster)
 }
 
 fn seal(envelope: &Envelope, plaintext: &[u8]) -> Vec<u8> {
@@ -36,7 +36,7 @@ fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
     let datagram = seal(&envelope, b"a row");
     let key = hash(
         b"weir gossip aead v1",
-        ring_of(&[1]).keys().first().unwrap().as_bytes(),
+        keyring(&[1]).keys().first().unwrap().as_bytes(),
         "weir",
     );
     let mut body = datagram[29..].to_vec();
@@ -58,23 +58,23 @@ fn it_is_xchacha20_poly1305_as_another_implementation_computes_it() {
 fn strangers_are_refused_by_reason() {
     let ours = sealed(&[1], "weir");
     let mut datagram = seal(&sealed(&[2], "weir"), b"x");
-    assert_eq!(ours.open(&mut datagram), Err(OpenError::UnknownKey));
+    assert_eq!(ours.open(&mut datagram), Err(DecryptError::UnknownKey));
     let mut datagram = seal(&sealed(&[1], "other"), b"x");
-    assert_eq!(ours.open(&mut datagram), Err(OpenError::BadTag));
+    assert_eq!(ours.open(&mut datagram), Err(DecryptError::BadTag));
     let mut datagram = seal(&Envelope::open_to_all("weir"), b"x");
-    assert_eq!(ours.open(&mut datagram), Err(OpenError::ProtectionMismatch));
+    assert_eq!(ours.open(&mut datagram), Err(DecryptError::ProtectionMismatch));
     let mut datagram = seal(&ours, b"x");
     assert_eq!(
         Envelope::open_to_all("weir").open(&mut datagram),
-        Err(OpenError::ProtectionMismatch)
+        Err(DecryptError::ProtectionMismatch)
     );
     let mut datagram = seal(&Envelope::open_to_all("other"), b"x");
     assert_eq!(
         Envelope::open_to_all("weir").open(&mut datagram),
-        Err(OpenError::WrongCluster)
+        Err(DecryptError::WrongCluster)
     );
-    assert_eq!(ours.open(&mut [9; 64]), Err(OpenError::UnknownVersion(9)));
-    assert_eq!(ours.open(&mut []), Err(OpenError::TooShort));
+    assert_eq!(ours.open(&mut [9; 64]), Err(DecryptError::UnknownVersion(9)));
+    assert_eq!(ours.open(&mut []), Err(DecryptError::TooShort));
 }
 
 #[test]

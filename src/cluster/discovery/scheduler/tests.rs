@@ -15,25 +15,25 @@ fn service() -> Vec<String> {
     vec!["peers:7946".to_owned()]
 }
 
-fn calls(search: &mut Search) -> Vec<SocketAddr> {
-    std::iter::from_fn(|| search.poll_call()).collect()
+fn calls(search: &mut Scheduler) -> Vec<SocketAddr> {
+    std::iter::from_fn(|| search.poll_contact()).collect()
 }
 
 /// Lets the one question that is due be answered by `answer`, and gives whom to call then.
-fn answered(
-    search: &mut Search,
-    answer: Result<Vec<SocketAddr>, Unresolved>,
+fn answer_query(
+    search: &mut Scheduler,
+    answer: Result<Vec<SocketAddr>, ResolveError>,
     rng: &mut StdRng,
 ) -> Vec<SocketAddr> {
     let (now, question) = std::iter::from_fn(|| {
         let now = search.poll_timeout()?;
         search.handle_timeout(now, rng);
-        Some((now, search.poll_question()))
+        Some((now, search.poll_query()))
     })
     .find_map(|(now, question)| Some((now, question?)))
     .unwrap();
-    assert_eq!(search.poll_question(), None);
-    search.handle_answer(question.index, answer.map(Peers::from), now, rng);
+    assert_eq!(search.poll_query(), None);
+    search.handle_answer(question.index, answer.map(ResolvedPeers::from), now, rng);
     calls(search)
 }
 
@@ -41,11 +41,11 @@ fn answered(
 fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
     let mut rng = StdRng::seed_from_u64(1);
     let mapped = "[::ffff:10.0.0.4]:7946".parse().unwrap();
-    let mut search = Search::new(&["10.0.0.9:7946".to_owned()], &service(), at(1));
-    search.handle_live([at(2)], Duration::ZERO);
-    search.handle_own(at(5));
+    let mut search = Scheduler::new(&["10.0.0.9:7946".to_owned()], &service(), at(1));
+    search.handle_live_peers([at(2)], Duration::ZERO);
+    search.add_local_address(at(5));
     let shown = vec![at(1), at(2), at(3), mapped, at(4), at(5)];
-    assert_eq!(answered(&mut search, Ok(shown), &mut rng), [at(3), at(4), at(9)]);
+    assert_eq!(answer_query(&mut search, Ok(shown), &mut rng), [at(3), at(4), at(9)]);
     assert_eq!(search.status().addresses, 6);
 }
 
@@ -53,15 +53,15 @@ fn every_stranger_is_called_and_neither_this_node_nor_live_peers() {
 fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
     let mut rng = StdRng::seed_from_u64(1);
     for failed in [None, Some("SERVFAIL".to_owned())] {
-        let mut search = Search::new(&[], &service(), at(1));
+        let mut search = Scheduler::new(&[], &service(), at(1));
         for _ in 0..ALONE_ANSWERS {
-            let peers = Peers {
+            let peers = ResolvedPeers {
                 addresses: vec![at(1)],
-                failed: failed.clone(),
+                partial_error: failed.clone(),
             };
             search.handle_answer(0, Ok(peers), SECOND, &mut rng);
         }
-        assert_eq!(search.status().shows_nobody_else, failed.is_none());
+        assert_eq!(search.status().lists_only_self, failed.is_none());
         assert_eq!(search.status().names[0].error, failed);
     }
 }
@@ -70,14 +70,14 @@ fn an_incomplete_answer_never_shows_that_a_node_is_alone() {
 fn this_node_counts_as_an_address_whether_or_not_the_seeds_list_it() {
     for (seeds, addresses) in [(&[][..], 0), (&[1], 1), (&[2], 2), (&[1, 2], 2), (&[2, 3], 3)] {
         let seeds: Vec<_> = seeds.iter().map(|seed| at(*seed).to_string()).collect();
-        assert_eq!(Search::new(&seeds, &[], at(1)).status().addresses, addresses);
+        assert_eq!(Scheduler::new(&seeds, &[], at(1)).status().addresses, addresses);
     }
 }
 
 #[test]
 fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Search::new(&[at(1).to_string()], &[], at(1));
+    let mut search = Scheduler::new(&[at(1).to_string()], &[], at(1));
     for (seeds, expected) in [
         (vec![at(1), at(2)], vec![at(2)]),
         (vec![at(3)], vec![at(3)]),
@@ -87,29 +87,29 @@ fn dynamic_seeds_replace_each_other_and_leave_configured_ones() {
         search.handle_timeout(SECOND, &mut rng);
         assert_eq!(calls(&mut search), expected);
         assert_eq!(search.status().addresses, 1 + expected.len());
-        assert_eq!(search.status().shows_nobody_else, expected.is_empty());
+        assert_eq!(search.status().lists_only_self, expected.is_empty());
     }
 }
 
 #[test]
 fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Search::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service(), at(1));
     let nothing = [
         Ok(Vec::new()),
-        Err(Unresolved::Nothing),
-        Err(Unresolved::Failed("late".into())),
+        Err(ResolveError::NoRecords),
+        Err(ResolveError::Failed("late".into())),
     ];
     for answer in nothing.clone() {
-        assert_eq!(answered(&mut search, answer, &mut rng), []);
-        assert!(!search.status().shows_nobody_else);
+        assert_eq!(answer_query(&mut search, answer, &mut rng), []);
+        assert!(!search.status().lists_only_self);
     }
-    assert_eq!(answered(&mut search, Ok(vec![at(2)]), &mut rng), [at(2)]);
+    assert_eq!(answer_query(&mut search, Ok(vec![at(2)]), &mut rng), [at(2)]);
     for answer in nothing {
-        assert_eq!(answered(&mut search, answer, &mut rng), [at(2)]);
+        assert_eq!(answer_query(&mut search, answer, &mut rng), [at(2)]);
         assert!(search.status().names[0].error.is_some());
     }
-    assert_eq!(answered(&mut search, Ok(vec![at(3)]), &mut rng), [at(3)]);
+    assert_eq!(answer_query(&mut search, Ok(vec![at(3)]), &mut rng), [at(3)]);
     let status = search.status();
     assert_eq!(status.names[0].error, None);
     assert_eq!(status.lookups, [("answered", 2), ("nothing", 4), ("failed", 2)]);
@@ -118,14 +118,14 @@ fn the_last_good_addresses_outlive_failures_and_names_that_vanish() {
 #[test]
 fn a_node_is_alone_once_two_answers_show_nobody_else() {
     let mut rng = StdRng::seed_from_u64(1);
-    assert!(Search::new(&[], &[], at(1)).status().shows_nobody_else);
+    assert!(Scheduler::new(&[], &[], at(1)).status().lists_only_self);
     let own = [at(1).to_string()];
-    assert!(Search::new(&own, &[], at(1)).status().shows_nobody_else);
+    assert!(Scheduler::new(&own, &[], at(1)).status().lists_only_self);
     let other = [at(2).to_string()];
-    assert!(!Search::new(&other, &[], at(1)).status().shows_nobody_else);
+    assert!(!Scheduler::new(&other, &[], at(1)).status().lists_only_self);
 
-    let mut search = Search::new(&own, &service(), at(1));
-    assert_eq!(search.status().nodes_shown, None);
+    let mut search = Scheduler::new(&own, &service(), at(1));
+    assert_eq!(search.status().listed_nodes, None);
     for (shown, is_alone, nodes) in [
         (vec![at(1)], false, 1),
         (vec![at(1)], true, 1),
@@ -133,10 +133,10 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
         (vec![at(1)], false, 1),
         (vec![at(1)], true, 1),
     ] {
-        answered(&mut search, Ok(shown), &mut rng);
+        answer_query(&mut search, Ok(shown), &mut rng);
         let status = search.status();
         assert_eq!(
-            (status.shows_nobody_else, status.nodes_shown),
+            (status.lists_only_self, status.listed_nodes),
             (is_alone, Some(nodes))
         );
     }
@@ -146,24 +146,24 @@ fn a_node_is_alone_once_two_answers_show_nobody_else() {
 #[test]
 fn nodes_with_an_address_of_each_family_are_counted_once() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Search::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service(), at(1));
     let v6 = |node: u8| format!("[fd00::{node}]:7946").parse().unwrap();
-    search.handle_own(v6(1));
-    answered(
+    search.add_local_address(v6(1));
+    answer_query(
         &mut search,
         Ok(vec![at(1), at(2), at(3), v6(1), v6(2), v6(3)]),
         &mut rng,
     );
-    assert_eq!(search.status().nodes_shown, Some(3));
+    assert_eq!(search.status().listed_nodes, Some(3));
 }
 
 #[test]
 fn the_pause_grows_while_alone_and_follows_the_size_of_the_cluster_afterwards() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Search::new(&[], &service(), at(1));
-    let mut pause = |search: &mut Search| {
+    let mut search = Scheduler::new(&[], &service(), at(1));
+    let mut pause = |search: &mut Scheduler| {
         let before = search.poll_timeout().unwrap();
-        answered(search, Ok(vec![at(1)]), &mut rng);
+        answer_query(search, Ok(vec![at(1)]), &mut rng);
         search.poll_timeout().unwrap() - before
     };
     for millis in [250, 500, 1_000, 2_000, 2_000, 2_000] {
@@ -176,7 +176,7 @@ fn the_pause_grows_while_alone_and_follows_the_size_of_the_cluster_afterwards() 
     }
     for (peers, longest) in [(1, 7_500), (2, 7_500), (3, 10_000), (9, 25_000), (200, 30_000)] {
         let now = search.poll_timeout().unwrap();
-        search.handle_live((2..2 + peers).map(at), now);
+        search.handle_live_peers((2..2 + peers).map(at), now);
         for _ in 0..100 {
             let pause = pause(&mut search);
             assert!(
@@ -186,7 +186,7 @@ fn the_pause_grows_while_alone_and_follows_the_size_of_the_cluster_afterwards() 
         }
     }
     let now = search.poll_timeout().unwrap() - 4 * SECOND;
-    search.handle_live([], now);
+    search.handle_live_peers([], now);
     assert_eq!(
         search.poll_timeout(),
         Some(now),
@@ -202,9 +202,9 @@ fn nodes_that_start_together_do_not_ask_together() {
         let second_looks: BTreeSet<Duration> = (0..100)
             .map(|seed| {
                 let mut rng = StdRng::seed_from_u64(seed);
-                let mut search = Search::new(&[], &service(), at(1));
-                search.handle_live((2..2 + peers).map(at), Duration::ZERO);
-                answered(&mut search, Ok(vec![at(1)]), &mut rng);
+                let mut search = Scheduler::new(&[], &service(), at(1));
+                search.handle_live_peers((2..2 + peers).map(at), Duration::ZERO);
+                answer_query(&mut search, Ok(vec![at(1)]), &mut rng);
                 search.poll_timeout().unwrap()
             })
             .collect();
@@ -212,47 +212,47 @@ fn nodes_that_start_together_do_not_ask_together() {
     }
 }
 
-type DnsAnswer = Result<Vec<SocketAddr>, Unresolved>;
+type DnsAnswer = Result<Vec<SocketAddr>, ResolveError>;
 
 /// Nodes that find each other by one name, over a network and a name server that do as they please for a while.
-struct Town {
+struct Simulation {
     seed: u64,
     rng: StdRng,
     now: Duration,
-    nodes: Vec<Resident>,
+    nodes: Vec<SimNode>,
     /// What the name server lists.
     listed: Vec<SocketAddr>,
     /// Answers on their way: when they arrive, at whom, about what.
     answers: Vec<(Duration, usize, usize, DnsAnswer)>,
     /// Who belongs to which cluster: members know all other members, as gossip has it.
-    islands: BTreeMap<usize, usize>,
+    clusters: BTreeMap<usize, usize>,
     /// Whether a cache stands before the name server.
     has_cache: bool,
     /// What that said, and until when it says so again: by how it was asked, and whether for SRV
     /// records.
-    kept: HashMap<(Guise, bool), (Duration, DnsAnswer)>,
-    calls: u64,
+    cache: HashMap<(CacheBypassFlags, bool), (Duration, DnsAnswer)>,
+    contacts: u64,
     lookups: u64,
 }
 
-struct Resident {
-    search: Search,
+struct SimNode {
+    scheduler: Scheduler,
     address: SocketAddr,
-    boots: Duration,
+    starts_at: Duration,
 }
 
-impl Town {
+impl Simulation {
     fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let count = rng.random_range(1..=12);
-        let nodes = (1..=count).map(|node| Resident {
-            search: Search::new(&[], &service(), at(node)),
+        let nodes = (1..=count).map(|node| SimNode {
+            scheduler: Scheduler::new(&[], &service(), at(node)),
             address: at(node),
-            boots: Duration::from_millis(rng.random_range(0..3_000)),
+            starts_at: Duration::from_millis(rng.random_range(0..3_000)),
         });
         let nodes: Vec<_> = nodes.collect();
         Self {
-            islands: (0..nodes.len()).map(|node| (node, node)).collect(),
+            clusters: (0..nodes.len()).map(|node| (node, node)).collect(),
             seed,
             rng,
             now: Duration::ZERO,
@@ -260,48 +260,48 @@ impl Town {
             listed: Vec::new(),
             answers: Vec::new(),
             has_cache: false,
-            kept: HashMap::new(),
-            calls: 0,
+            cache: HashMap::new(),
+            contacts: 0,
             lookups: 0,
         }
     }
 
     /// What a name server says now, which may be of a moment ago, or nothing.
-    fn answer(&mut self, is_troubled: bool) -> Result<Vec<SocketAddr>, Unresolved> {
+    fn answer(&mut self, has_faults: bool) -> Result<Vec<SocketAddr>, ResolveError> {
         match self.rng.random_range(0..10) {
-            0 if is_troubled => Err(Unresolved::Failed("no answer".to_owned())),
-            1 if is_troubled => Err(Unresolved::Nothing),
-            2 if is_troubled => Ok(Vec::new()),
-            3..5 if is_troubled => {
+            0 if has_faults => Err(ResolveError::Failed("no answer".to_owned())),
+            1 if has_faults => Err(ResolveError::NoRecords),
+            2 if has_faults => Ok(Vec::new()),
+            3..5 if has_faults => {
                 let some = self.rng.random_range(0..=self.listed.len());
                 Ok(self.listed.iter().take(some).copied().collect())
             }
-            _ if self.listed.is_empty() => Err(Unresolved::Nothing),
+            _ if self.listed.is_empty() => Err(ResolveError::NoRecords),
             _ => Ok(self.listed.clone()),
         }
     }
 
     /// What a cache says that keeps every answer for half a minute, as CoreDNS does with `cache 30`.
-    fn kept_answer(&mut self, question: &Question) -> DnsAnswer {
+    fn cached_answer(&mut self, question: &DnsQuery) -> DnsAnswer {
         let mut ask = |is_srv| {
-            let manner = (question.guise, is_srv);
-            let kept = self.kept.get(&manner).filter(|(until, _)| *until > self.now);
+            let variant = (question.cache_flags, is_srv);
+            let kept = self.cache.get(&variant).filter(|(until, _)| *until > self.now);
             if let Some((_, answer)) = kept {
                 return answer.clone();
             }
             let answer = self.answer(false);
             let until = self.now + 30 * SECOND;
-            self.kept.insert(manner, (until, answer.clone()));
+            self.cache.insert(variant, (until, answer.clone()));
             answer
         };
         let addresses = ask(false);
-        if !question.seeks_targets && addresses.is_err() {
+        if !question.always_query_srv && addresses.is_err() {
             return addresses;
         }
         ask(true).or(addresses)
     }
 
-    fn step(&mut self, is_troubled: bool) {
+    fn step(&mut self, has_faults: bool) {
         self.now += Duration::from_millis(50);
         let now = self.now;
         let arrived = self
@@ -310,64 +310,64 @@ impl Town {
             .collect::<Vec<_>>();
         for (_, node, index, answer) in arrived {
             self.nodes[node]
-                .search
-                .handle_answer(index, answer.map(Peers::from), now, &mut self.rng);
+                .scheduler
+                .handle_answer(index, answer.map(ResolvedPeers::from), now, &mut self.rng);
         }
         for node in 0..self.nodes.len() {
-            if self.nodes[node].boots > now {
+            if self.nodes[node].starts_at > now {
                 continue;
             }
-            self.nodes[node].search.handle_timeout(now, &mut self.rng);
-            while let Some(question) = self.nodes[node].search.poll_question() {
+            self.nodes[node].scheduler.handle_timeout(now, &mut self.rng);
+            while let Some(question) = self.nodes[node].scheduler.poll_query() {
                 self.lookups += 1;
-                let late = if is_troubled { 2_000 } else { 100 };
+                let late = if has_faults { 2_000 } else { 100 };
                 let at = now + Duration::from_millis(self.rng.random_range(0..late));
                 let answer = if self.has_cache {
-                    self.kept_answer(&question)
+                    self.cached_answer(&question)
                 } else {
-                    self.answer(is_troubled)
+                    self.answer(has_faults)
                 };
                 self.answers.push((at, node, question.index, answer));
             }
-            while let Some(address) = self.nodes[node].search.poll_call() {
-                self.call(node, address, is_troubled);
+            while let Some(address) = self.nodes[node].scheduler.poll_contact() {
+                self.contact(node, address, has_faults);
             }
         }
     }
 
-    fn call(&mut self, caller: usize, address: SocketAddr, is_troubled: bool) {
-        self.calls += 1;
+    fn contact(&mut self, caller: usize, address: SocketAddr, has_faults: bool) {
+        self.contacts += 1;
         assert_ne!(address, self.nodes[caller].address, "nobody calls itself");
         let callee = self.nodes.iter().position(|node| node.address == address);
-        let is_lost = is_troubled && self.rng.random_bool(0.5);
-        let Some(callee) = callee.filter(|callee| !is_lost && self.nodes[*callee].boots <= self.now) else {
+        let is_lost = has_faults && self.rng.random_bool(0.5);
+        let Some(callee) = callee.filter(|callee| !is_lost && self.nodes[*callee].starts_at <= self.now) else {
             return;
         };
-        let (from, to) = (self.islands[&callee], self.islands[&caller]);
+        let (from, to) = (self.clusters[&callee], self.clusters[&caller]);
         assert_ne!(from, to, "live peers are not called");
-        self.islands
+        self.clusters
             .values_mut()
             .filter(|island| **island == from)
             .for_each(|island| *island = to);
-        self.tell_all();
+        self.update_members();
     }
 
-    fn tell_all(&mut self) {
+    fn update_members(&mut self) {
         for node in 0..self.nodes.len() {
             let peers = self
-                .islands
+                .clusters
                 .iter()
-                .filter(|(other, island)| **other != node && **island == self.islands[&node]);
+                .filter(|(other, island)| **other != node && **island == self.clusters[&node]);
             let live: Vec<_> = peers.map(|(other, _)| self.nodes[*other].address).collect();
-            self.nodes[node].search.handle_live(live, self.now);
+            self.nodes[node].scheduler.handle_live_peers(live, self.now);
         }
     }
 
-    fn islands(&self) -> usize {
-        self.islands.values().collect::<BTreeSet<_>>().len()
+    fn clusters(&self) -> usize {
+        self.clusters.values().collect::<BTreeSet<_>>().len()
     }
 
-    fn passes(&mut self, time: Duration) {
+    fn advance(&mut self, time: Duration) {
         let end = self.now + time;
         while self.now < end {
             self.step(false);
@@ -375,43 +375,43 @@ impl Town {
     }
 
     /// Has the name server list everybody from now on.
-    fn show_all(&mut self) {
+    fn list_all(&mut self) {
         self.listed = self.nodes.iter().map(|node| node.address).collect();
     }
 
     /// How long after `since` all are one cluster, if there is no trouble from now on: less than `most`.
-    fn all_meet(&mut self, since: Duration, most: Duration) -> Duration {
-        while self.islands() > 1 {
+    fn time_to_merge(&mut self, since: Duration, max: Duration) -> Duration {
+        while self.clusters() > 1 {
             self.step(false);
-            assert!(self.now < since + most, "seed {}: {:?}", self.seed, self.islands);
+            assert!(self.now < since + max, "seed {}: {:?}", self.seed, self.clusters);
         }
         self.now.saturating_sub(since)
     }
 }
 
 /// The longest that `meet` takes, over a thousand towns.
-fn longest(meet: impl Fn(&mut Town) -> Duration) -> Duration {
-    let took = (0..1_000).map(|seed| meet(&mut Town::new(seed)));
+fn longest(meet: impl Fn(&mut Simulation) -> Duration) -> Duration {
+    let took = (0..1_000).map(|seed| meet(&mut Simulation::new(seed)));
     took.max().unwrap_or_default()
 }
 
 #[test]
 fn nodes_that_are_listed_when_they_boot_meet_within_a_second() {
-    let longest = longest(|town| {
-        town.show_all();
-        let last_boots = town.nodes.iter().map(|node| node.boots).max().unwrap();
-        town.all_meet(last_boots, SECOND)
+    let longest = longest(|sim| {
+        sim.list_all();
+        let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
+        sim.time_to_merge(last_boots, SECOND)
     });
     println!("the last met {longest:?} after all had booted");
 }
 
 #[test]
 fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
-    let longest = longest(|town| {
-        town.nodes.iter_mut().for_each(|node| node.boots = Duration::ZERO);
-        town.passes(2 * SECOND);
-        town.show_all();
-        town.all_meet(town.now, 3 * SECOND)
+    let longest = longest(|sim| {
+        sim.nodes.iter_mut().for_each(|node| node.starts_at = Duration::ZERO);
+        sim.advance(2 * SECOND);
+        sim.list_all();
+        sim.time_to_merge(sim.now, 3 * SECOND)
     });
     println!("the last met {longest:?} after their records appeared");
 }
@@ -419,13 +419,13 @@ fn nodes_whose_records_come_two_seconds_late_meet_within_three_seconds() {
 /// Whatever a cache has kept of the time before.
 #[test]
 fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
-    let longest = longest(|town| {
-        town.has_cache = true;
-        let late = Duration::from_millis(town.rng.random_range(0..15_000));
-        town.passes(late);
-        town.show_all();
-        let last_boots = town.nodes.iter().map(|node| node.boots).max().unwrap();
-        town.all_meet(town.now.max(last_boots), 10 * SECOND)
+    let longest = longest(|sim| {
+        sim.has_cache = true;
+        let late = Duration::from_millis(sim.rng.random_range(0..15_000));
+        sim.advance(late);
+        sim.list_all();
+        let last_boots = sim.nodes.iter().map(|node| node.starts_at).max().unwrap();
+        sim.time_to_merge(sim.now.max(last_boots), 10 * SECOND)
     });
     println!("the last met {longest:?} after their records appeared");
 }
@@ -434,12 +434,12 @@ fn nodes_that_are_listed_up_to_fifteen_seconds_late_meet_within_ten_seconds() {
 #[test]
 fn the_second_question_is_another_one_to_a_cache() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut search = Search::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service(), at(1));
     let mut ask = |now| {
         search.handle_timeout(now, &mut rng);
-        let question = search.poll_question().unwrap();
+        let question = search.poll_query().unwrap();
         search.handle_answer(question.index, Ok(vec![at(1)].into()), now, &mut rng);
-        question.guise
+        question.cache_flags
     };
     assert_ne!(ask(Duration::ZERO), ask(SECOND));
 }
@@ -447,36 +447,36 @@ fn the_second_question_is_another_one_to_a_cache() {
 #[test]
 fn a_node_is_unlisted_while_names_are_answered_for_without_it() {
     let mut rng = StdRng::seed_from_u64(1);
-    let mut seeded = Search::new(&["seed:7946".to_owned()], &[], at(1));
-    answered(&mut seeded, Err(Unresolved::Nothing), &mut rng);
+    let mut seeded = Scheduler::new(&["seed:7946".to_owned()], &[], at(1));
+    answer_query(&mut seeded, Err(ResolveError::NoRecords), &mut rng);
     assert!(!seeded.status().is_unlisted, "a seed lists nobody but itself");
-    let mut search = Search::new(&[], &service(), at(1));
+    let mut search = Scheduler::new(&[], &service(), at(1));
     assert!(!search.status().is_unlisted, "nobody has said anything");
-    let late = Err(Unresolved::Failed("late".into()));
+    let late = Err(ResolveError::Failed("late".into()));
     for (answer, is_unlisted) in [
         (late.clone(), false),
-        (Err(Unresolved::Nothing), true),
+        (Err(ResolveError::NoRecords), true),
         (Ok(vec![at(2)]), true),
         (late, false),
         (Ok(vec![at(2), at(1)]), false),
-        (Err(Unresolved::Nothing), false),
+        (Err(ResolveError::NoRecords), false),
     ] {
-        answered(&mut search, answer.clone(), &mut rng);
+        answer_query(&mut search, answer.clone(), &mut rng);
         assert_eq!(search.status().is_unlisted, is_unlisted, "{answer:?}");
     }
 }
 
 #[test]
 fn clusters_that_began_apart_are_one_within_ten_seconds() {
-    let longest = longest(|town| {
-        town.islands
+    let longest = longest(|sim| {
+        sim.clusters
             .iter_mut()
             .for_each(|(node, island)| *island = node % 2);
-        town.tell_all();
-        let apart = Duration::from_millis(town.rng.random_range(3_000..60_000));
-        town.passes(apart);
-        town.show_all();
-        town.all_meet(town.now, 10 * SECOND)
+        sim.update_members();
+        let apart = Duration::from_millis(sim.rng.random_range(3_000..60_000));
+        sim.advance(apart);
+        sim.list_all();
+        sim.time_to_merge(sim.now, 10 * SECOND)
     });
     println!("the last were one {longest:?} after their records appeared");
 }
@@ -486,44 +486,44 @@ fn clusters_that_began_apart_are_one_within_ten_seconds() {
 fn in_thousands_of_schedules_all_nodes_meet_soon_after_dns_shows_them() {
     let (mut apart, mut longest) = (0, Duration::ZERO);
     for seed in 0..3_000 {
-        let mut town = Town::new(seed);
-        let all: Vec<_> = town.nodes.iter().map(|node| node.address).collect();
-        for _ in 0..town.rng.random_range(0..400) {
-            if town.rng.random_bool(0.05) {
-                let some = town.rng.random_range(0..=all.len());
-                town.listed = all[all.len() - some..].to_vec();
+        let mut sim = Simulation::new(seed);
+        let all: Vec<_> = sim.nodes.iter().map(|node| node.address).collect();
+        for _ in 0..sim.rng.random_range(0..400) {
+            if sim.rng.random_bool(0.05) {
+                let some = sim.rng.random_range(0..=all.len());
+                sim.listed = all[all.len() - some..].to_vec();
                 // Of another cluster, or nobody any more: never answers.
-                town.listed.push(at(200));
+                sim.listed.push(at(200));
             }
-            if town.rng.random_bool(0.01) {
-                let node = town.rng.random_range(0..all.len());
+            if sim.rng.random_bool(0.01) {
+                let node = sim.rng.random_range(0..all.len());
                 // Cut off for long, it and the others have forgotten each other.
-                town.islands.insert(node, 100 + node);
-                town.tell_all();
+                sim.clusters.insert(node, 100 + node);
+                sim.update_members();
             }
-            town.step(true);
+            sim.step(true);
         }
-        town.listed = [all, vec![at(200)]].concat();
-        let shown_at = town.now.max(3 * SECOND);
-        apart += u32::from(town.islands() > 1);
-        longest = longest.max(town.all_meet(shown_at, 10 * SECOND));
+        sim.listed = [all, vec![at(200)]].concat();
+        let shown_at = sim.now.max(3 * SECOND);
+        apart += u32::from(sim.clusters() > 1);
+        longest = longest.max(sim.time_to_merge(shown_at, 10 * SECOND));
         if seed % 10 != 0 {
             continue;
         }
         let minutes = 5;
-        let lookups = town.lookups;
+        let lookups = sim.lookups;
         for _ in 0..minutes * 60 * 20 {
-            town.step(false);
+            sim.step(false);
         }
-        let (nodes, lookups) = (town.nodes.len() as u64, town.lookups - lookups);
+        let (nodes, lookups) = (sim.nodes.len() as u64, sim.lookups - lookups);
         // Twice a second is the most that a lone node asks; a cluster asks less often together.
-        let most = if nodes == 1 {
+        let max = if nodes == 1 {
             2 * 60 * minutes
         } else {
             50 * minutes + nodes
         };
         assert!(
-            lookups <= most,
+            lookups <= max,
             "seed {seed}: {nodes} nodes asked {lookups} times"
         );
     }

@@ -3,12 +3,12 @@
 use std::net::{SocketAddr, UdpSocket};
 use std::task::{Context, Waker};
 
-use weir_core::bounded::{EstateRecord, RosterConfig, RosterRecord};
+use weir_core::bounded::{HandoffRecord, RosterConfig, RosterRecord};
 use weir_core::decide::{Charge, Limiter, Outcome};
 use weir_core::gossip::ReplicationConfig;
 use weir_core::membership::ModeVersion;
 use weir_core::replica::Generation;
-use weir_core::{Hits, KeyHash, Rule, Significance, SyncMode};
+use weir_core::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
 use super::*;
 use crate::crypto::seal::Envelope;
@@ -26,7 +26,7 @@ fn replica(name: &str) -> ReplicaId {
 
 fn limiter(mode: SyncMode) -> Arc<Limiter> {
     let rule = Rule::new("all", ["5/year".parse().unwrap()]);
-    let significance = Significance {
+    let significance = SendThresholds {
         alpha_permille: 200,
         epsilon_permille: 0,
     };
@@ -34,20 +34,20 @@ fn limiter(mode: SyncMode) -> Arc<Limiter> {
 }
 
 /// A driver with a live peer, which is a plain socket, or alone.
-struct Rig {
+struct Harness {
     driver: Driver,
     limiter: Arc<Limiter>,
     flusher: Flusher,
     // The ends that keep the driver's channels open.
     _inbox: mpsc::Receiver<InboxMessage>,
-    _view: watch::Sender<Arc<View>>,
+    _view: watch::Sender<Arc<ClusterView>>,
     _commands: mpsc::Sender<DriverCommand>,
     _ready: watch::Receiver<bool>,
     _mode: watch::Sender<ModeVersion>,
     membership: mpsc::Receiver<MembershipCommand>,
 }
 
-impl Rig {
+impl Harness {
     fn new(peer: Option<SocketAddr>, mode: SyncMode) -> Self {
         let limiter = limiter(mode);
         let flusher = Flusher::default();
@@ -56,10 +56,10 @@ impl Rig {
         let transport = Arc::new(Transport::new(bound, envelope, DATAGRAM_BYTES).unwrap());
         let (inbox, _inbox) = mpsc::channel(1);
         let (_view, view) = watch::channel(Arc::default());
-        _view.send_replace(Arc::new(View {
+        _view.send_replace(Arc::new(ClusterView {
             peers: peer.into_iter().map(|peer| (replica("b"), peer)).collect(),
             replicas: 2,
-            ..View::default()
+            ..ClusterView::default()
         }));
         let (_commands, commands) = mpsc::channel(1);
         let (ready, _ready) = watch::channel(false);
@@ -102,16 +102,16 @@ impl Rig {
             to_membership,
             view,
             discovery: watch::channel(Arc::default()).1,
-            listens: false,
+            starts_bounded: false,
             commands,
             flusher: flusher.clone(),
-            flushing: None,
+            pending_flush: None,
             clock: Clock::start(),
             readiness: Readiness::new(ready, false, Duration::ZERO),
             status: Arc::default(),
             lease_health: Arc::default(),
-            status_due: Duration::ZERO,
-            leaving: None,
+            next_status_at: Duration::ZERO,
+            leave_reply: None,
         };
         Self {
             driver,
@@ -155,51 +155,51 @@ fn is_pending(future: std::pin::Pin<&mut impl Future>) -> bool {
 #[tokio::test]
 async fn a_flush_ends_when_the_last_datagram_that_was_due_has_left_and_not_before() {
     let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let mut rig = Rig::new(Some(peer.local_addr().unwrap()), SyncMode::Gossip);
+    let mut harness = Harness::new(Some(peer.local_addr().unwrap()), SyncMode::Gossip);
     // More than one turn sends.
-    rig.count(40_000);
-    let mut flushed = std::pin::pin!(rig.flusher.request());
+    harness.count(40_000);
+    let mut flushed = std::pin::pin!(harness.flusher.request());
     let mut turns = 0;
-    while rig.driver.turn().await {
+    while harness.driver.poll().await {
         turns += 1;
         assert!(
             is_pending(flushed.as_mut()),
             "{} sent, and more to send",
-            rig.sent()
+            harness.sent()
         );
     }
-    assert!(turns > 0 && rig.sent() > TRANSMITS_PER_TURN_MAX as u64);
+    assert!(turns > 0 && harness.sent() > SEND_BATCH_MAX as u64);
     assert!(!is_pending(flushed.as_mut()), "all is sent");
     assert!(
-        rig.driver.replication.poll_transmit().is_none(),
+        harness.driver.replication.poll_transmit().is_none(),
         "nothing is left"
     );
 }
 
 #[tokio::test]
 async fn a_founder_has_its_share_and_publishes_its_roster_after_one_turn() {
-    let mut rig = Rig::new(None, SyncMode::Bounded);
+    let mut harness = Harness::new(None, SyncMode::Bounded);
     let charge = Charge {
         rule: 0,
         key: KeyHash(7 << 64 | 7),
         hits: Hits::ONE,
     };
-    let check = |rig: &Rig| rig.limiter.check(&[charge], rig.driver.clock.now().wall);
+    let check = |harness: &Harness| harness.limiter.check(&[charge], harness.driver.clock.now().wall);
     // Asked before, it is short of rights; the row is told of the share that is taken later.
-    assert!(!check(&rig).short.is_empty());
-    rig.driver.turn().await;
-    let outcomes: Vec<_> = (0..6).map(|_| check(&rig).outcome).collect();
+    assert!(!check(&harness).short.is_empty());
+    harness.driver.poll().await;
+    let outcomes: Vec<_> = (0..6).map(|_| check(&harness).outcome).collect();
     assert_eq!(outcomes[4], Outcome::Admitted);
     assert_eq!(outcomes[5], Outcome::Denied { window: 0 });
-    let Ok(MembershipCommand::Publish("roster", text)) = rig.membership.try_recv() else {
+    let Ok(MembershipCommand::Publish("roster", text)) = harness.membership.try_recv() else {
         panic!("the roster was not published first")
     };
     let record = RosterRecord::from_text(&text).unwrap();
     assert!(record.active && record.members.contains_key(&replica("a")));
-    let Ok(MembershipCommand::Publish("estate", text)) = rig.membership.try_recv() else {
+    let Ok(MembershipCommand::Publish("estate", text)) = harness.membership.try_recv() else {
         panic!("the estate was not published")
     };
-    assert_eq!(EstateRecord::from_text(&text).unwrap().will, None);
-    rig.driver.turn().await;
-    assert!(rig.membership.try_recv().is_err(), "nothing new is to be said");
+    assert_eq!(HandoffRecord::from_text(&text).unwrap().will, None);
+    harness.driver.poll().await;
+    assert!(harness.membership.try_recv().is_err(), "nothing new is to be said");
 }

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use weir_core::decide::{Charge, Outcome};
 use weir_core::gossip::{Replication, ReplicationConfig};
 use weir_core::replica::Generation;
-use weir_core::{Hits, KeyHash, Now, Rule, Significance, UnixMillis};
+use weir_core::{Hits, KeyHash, Now, Rule, SendThresholds, UnixMillis};
 
 use super::*;
 
@@ -31,54 +31,54 @@ const EPOCH: UnixMillis = UnixMillis(1_767_614_400_000);
 const KEYS: u64 = 20;
 const DELAY_MILLIS: std::ops::Range<u64> = 1..30;
 const LOSS: f64 = 0.1;
-const NOTHING_HELD_BACK: Significance = Significance {
+const NO_SUPPRESSION: SendThresholds = SendThresholds {
     alpha_permille: 200,
     epsilon_permille: 0,
 };
 
-type Letter = (SocketAddr, Vec<u8>);
+type Packet = (SocketAddr, Vec<u8>);
 
 /// The two queues at one address, as one socket has them in a process.
 struct Mailbox {
-    messages: UnboundedSender<Letter>,
-    frames: UnboundedSender<Letter>,
+    messages: UnboundedSender<Packet>,
+    frames: UnboundedSender<Packet>,
 }
 
 /// What the network did.
 #[derive(Clone, Copy, Debug, Default)]
 struct Faults {
     lost: u64,
-    cut: u64,
+    blocked: u64,
 }
 
 struct Network {
     rng: SmallRng,
     mailboxes: BTreeMap<SocketAddr, Mailbox>,
     /// Those on the far side of a partition.
-    island: BTreeSet<SocketAddr>,
+    partitioned: BTreeSet<SocketAddr>,
     faults: Faults,
 }
 
-type Shared = Arc<Mutex<Network>>;
+type SharedNetwork = Arc<Mutex<Network>>;
 
-fn with<T>(network: &Shared, act: impl FnOnce(&mut Network) -> T) -> T {
+fn with<T>(network: &SharedNetwork, act: impl FnOnce(&mut Network) -> T) -> T {
     act(&mut network.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-fn network(seed: u64) -> Shared {
+fn network(seed: u64) -> SharedNetwork {
     Arc::new(Mutex::new(Network {
         rng: SmallRng::seed_from_u64(seed),
         mailboxes: BTreeMap::new(),
-        island: BTreeSet::new(),
+        partitioned: BTreeSet::new(),
         faults: Faults::default(),
     }))
 }
 
 /// Sends a chitchat message or a frame on its way.
-fn post(network: &Shared, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
+fn post(network: &SharedNetwork, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_frame: bool) {
     let delay = with(network, |net| {
-        if net.island.contains(&from) != net.island.contains(&to) {
-            net.faults.cut += 1;
+        if net.partitioned.contains(&from) != net.partitioned.contains(&to) {
+            net.faults.blocked += 1;
             None
         } else if net.rng.random_bool(LOSS) {
             net.faults.lost += 1;
@@ -105,25 +105,25 @@ fn post(network: &Shared, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>, is_f
     });
 }
 
-struct InMemory {
-    network: Shared,
-    at: SocketAddr,
-    inbox: Mutex<Option<UnboundedReceiver<Letter>>>,
+struct InMemoryTransport {
+    network: SharedNetwork,
+    address: SocketAddr,
+    inbox: Mutex<Option<UnboundedReceiver<Packet>>>,
 }
 
 struct InMemorySocket {
-    network: Shared,
-    at: SocketAddr,
-    inbox: UnboundedReceiver<Letter>,
+    network: SharedNetwork,
+    address: SocketAddr,
+    inbox: UnboundedReceiver<Packet>,
 }
 
 #[async_trait]
-impl Transport for InMemory {
+impl Transport for InMemoryTransport {
     async fn open(&self, _listen_addr: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         let inbox = self.inbox.lock().unwrap_or_else(PoisonError::into_inner).take();
         Ok(Box::new(InMemorySocket {
             network: Arc::clone(&self.network),
-            at: self.at,
+            address: self.address,
             inbox: inbox.expect("opened once"),
         }))
     }
@@ -132,7 +132,7 @@ impl Transport for InMemory {
 #[async_trait]
 impl Socket for InMemorySocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        post(&self.network, self.at, to, message.serialize_to_vec(), false);
+        post(&self.network, self.address, to, message.serialize_to_vec(), false);
         Ok(())
     }
 
@@ -154,11 +154,11 @@ fn replica(index: u16, generation: u64) -> ReplicaId {
 
 /// Starts chitchat as a node does. Its frames arrive at the queue.
 async fn join(
-    network: &Shared,
+    network: &SharedNetwork,
     me: &ReplicaId,
     at: SocketAddr,
     gossip_interval: Duration,
-) -> (ChitchatHandle, UnboundedReceiver<Letter>) {
+) -> (ChitchatHandle, UnboundedReceiver<Packet>) {
     let (messages, inbox) = unbounded_channel();
     let (frames, arriving) = unbounded_channel();
     with(network, |net| {
@@ -175,9 +175,9 @@ async fn join(
             ..Attributes::default()
         },
     };
-    let transport = InMemory {
+    let transport = InMemoryTransport {
         network: Arc::clone(network),
-        at,
+        address: at,
         inbox: Mutex::new(Some(inbox)),
     };
     let published = attributes::to_key_values(&config.attributes);
@@ -188,7 +188,7 @@ async fn join(
 }
 
 /// One life of a node: chitchat, and a task that runs the core as the driver does.
-struct Life {
+struct Incarnation {
     limiter: Arc<Limiter>,
     hits: UnboundedSender<KeyHash>,
     peers: watch::Receiver<usize>,
@@ -196,8 +196,8 @@ struct Life {
     task: JoinHandle<()>,
 }
 
-impl Life {
-    async fn start(network: &Shared, index: u16, generation: u64, began: Instant) -> Self {
+impl Incarnation {
+    async fn start(network: &SharedNetwork, index: u16, generation: u64, began: Instant) -> Self {
         let me = replica(index, generation);
         let at = address(index);
         let (chitchat, arriving) = join(network, &me, at, Duration::from_millis(100)).await;
@@ -206,19 +206,19 @@ impl Life {
         let (hits, asked) = unbounded_channel();
         let (count, peers) = watch::channel(0);
         let replication = ReplicationConfig {
-            significance: NOTHING_HELD_BACK,
+            significance: NO_SUPPRESSION,
             ..ReplicationConfig::default()
         };
-        let node = Running {
+        let node = NodeTask {
             core: Replication::new(me.clone(), counters, replication, generation),
             table: MemberTable::new(me, 1),
             network: Arc::clone(network),
-            at,
-            began,
+            address: at,
+            started_at: began,
             limiter: Arc::clone(&limiter),
             states: chitchat.chitchat(),
             records: PeerRecords::default(),
-            count,
+            peer_count: count,
         };
         Self {
             limiter,
@@ -244,31 +244,31 @@ impl Life {
     }
 }
 
-struct Running {
+struct NodeTask {
     core: Replication,
     table: MemberTable,
-    network: Shared,
-    at: SocketAddr,
-    began: Instant,
+    network: SharedNetwork,
+    address: SocketAddr,
+    started_at: Instant,
     limiter: Arc<Limiter>,
     states: Arc<tokio::sync::Mutex<Chitchat>>,
     records: PeerRecords,
-    count: watch::Sender<usize>,
+    peer_count: watch::Sender<usize>,
 }
 
-impl Running {
-    async fn run(mut self, mut frames: UnboundedReceiver<Letter>, mut asked: UnboundedReceiver<KeyHash>) {
+impl NodeTask {
+    async fn run(mut self, mut frames: UnboundedReceiver<Packet>, mut hits: UnboundedReceiver<KeyHash>) {
         let mut refresh = tokio::time::interval(Duration::from_millis(50));
         loop {
             // What is overdue is done a moment later, so that virtual time goes on.
             let wake =
-                (self.began + self.core.poll_timeout()).max(Instant::now() + Duration::from_micros(50));
+                (self.started_at + self.core.poll_timeout()).max(Instant::now() + Duration::from_micros(50));
             tokio::select! {
                 Some((_, frame)) = frames.recv() => {
                     let now = self.now();
                     self.core.handle_datagram(&frame, now).expect("peers send frames");
                 }
-                Some(key) = asked.recv() => {
+                Some(key) = hits.recv() => {
                     let now = self.now();
                     let charge = Charge { rule: 0, key, hits: Hits::ONE };
                     let decision = self.limiter.check(&[charge], now.wall);
@@ -283,24 +283,24 @@ impl Running {
             }
             while let Some(transmit) = self.core.poll_transmit() {
                 for to in transmit.to.iter() {
-                    post(&self.network, self.at, *to, transmit.payload.clone(), true);
+                    post(&self.network, self.address, *to, transmit.payload.clone(), true);
                 }
             }
         }
     }
 
     async fn refresh(&mut self) {
-        let seen = sightings(&*self.states.lock().await, &mut self.records);
+        let seen = read_members(&*self.states.lock().await, &mut self.records);
         let now = self.now();
         let view = self.table.view(seen, now.monotonic);
         self.core.set_frame_version(view.frame_version);
         self.core.handle_membership(&view.peers, now);
-        self.count
+        self.peer_count
             .send_if_modified(|known| std::mem::replace(known, view.peers.len()) != view.peers.len());
     }
 
     fn now(&self) -> Now {
-        let elapsed = self.began.elapsed();
+        let elapsed = self.started_at.elapsed();
         Now {
             monotonic: elapsed,
             wall: EPOCH.plus(elapsed),
@@ -310,7 +310,7 @@ impl Running {
 
 fn limiter() -> Limiter {
     let rule = Rule::new("together", ["500/year".parse().expect("a limit")]);
-    Limiter::new(vec![rule], SyncMode::Gossip, NOTHING_HELD_BACK, 4_096)
+    Limiter::new(vec![rule], SyncMode::Gossip, NO_SUPPRESSION, 4_096)
 }
 
 fn address(index: u16) -> SocketAddr {
@@ -318,40 +318,40 @@ fn address(index: u16) -> SocketAddr {
 }
 
 /// Nodes, and what they were asked.
-struct Together {
-    network: Shared,
-    began: Instant,
-    lives: Vec<Life>,
-    truth: BTreeMap<u128, u64>,
+struct TestCluster {
+    network: SharedNetwork,
+    started_at: Instant,
+    nodes: Vec<Incarnation>,
+    admitted: BTreeMap<u128, u64>,
     rng: SmallRng,
 }
 
-impl Together {
+impl TestCluster {
     async fn start(nodes: u16, seed: u64) -> Self {
         let mut together = Self {
             network: network(seed),
-            began: Instant::now(),
-            lives: Vec::new(),
-            truth: BTreeMap::new(),
+            started_at: Instant::now(),
+            nodes: Vec::new(),
+            admitted: BTreeMap::new(),
             rng: SmallRng::seed_from_u64(!seed),
         };
         for index in 0..nodes {
             together.join(index, 1).await;
         }
-        together.know_each_other(usize::from(nodes) - 1).await;
+        together.wait_for_peers(usize::from(nodes) - 1).await;
         together
     }
 
     async fn join(&mut self, index: u16, generation: u64) {
-        let life = Life::start(&self.network, index, generation, self.began).await;
+        let life = Incarnation::start(&self.network, index, generation, self.started_at).await;
         // What discovery does with a seed, until it answers.
         for _ in 0..5 {
             life.chitchat.gossip(address(0)).expect("it runs");
             life.chitchat.gossip(address(1)).expect("it runs");
         }
-        match self.lives.get_mut(usize::from(index)) {
+        match self.nodes.get_mut(usize::from(index)) {
             Some(former) => *former = life,
-            None => self.lives.push(life),
+            None => self.nodes.push(life),
         }
     }
 
@@ -361,22 +361,22 @@ impl Together {
             let node = self.rng.random_range(nodes.clone());
             let key = u128::from(self.rng.random_range(1..=KEYS))
                 .wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-            *self.truth.entry(key).or_default() += 1;
-            self.lives[node].hits.send(KeyHash(key)).expect("it runs");
+            *self.admitted.entry(key).or_default() += 1;
+            self.nodes[node].hits.send(KeyHash(key)).expect("it runs");
             tokio::time::sleep(Duration::from_secs(1) / u32::try_from(count).expect("few")).await;
         }
     }
 
-    async fn know_each_other(&mut self, others: usize) {
+    async fn wait_for_peers(&mut self, others: usize) {
         self.until(&format!("all see {others} others"), |together| {
-            together.lives.iter().all(|life| *life.peers.borrow() == others)
+            together.nodes.iter().all(|life| *life.peers.borrow() == others)
         })
         .await;
     }
 
-    async fn agree_on_the_truth(&mut self) {
+    async fn wait_for_convergence(&mut self) {
         self.until("all hold the truth", |together| {
-            together.lives.iter().all(|life| life.totals() == together.truth)
+            together.nodes.iter().all(|life| life.totals() == together.admitted)
         })
         .await;
     }
@@ -388,12 +388,12 @@ impl Together {
             assert!(
                 Instant::now() < deadline,
                 "not within 30 s: {what}: {:?}; truth {:?}, held {:?}",
-                self.lives
+                self.nodes
                     .iter()
                     .map(|life| *life.peers.borrow())
                     .collect::<Vec<_>>(),
-                self.truth.values().sum::<u64>(),
-                self.lives
+                self.admitted.values().sum::<u64>(),
+                self.nodes
                     .iter()
                     .map(|life| life.totals().values().sum::<u64>())
                     .collect::<Vec<_>>(),
@@ -405,42 +405,42 @@ impl Together {
 
 /// Five nodes form, count, are cut apart and count on, lose one that returns as a new life, and heal: at
 /// each stage that has an end, everybody holds exactly what was admitted.
-async fn lives_through_everything(seed: u64) -> Faults {
-    let mut together = Together::start(5, seed).await;
+async fn run_fault_scenario(seed: u64) -> Faults {
+    let mut together = TestCluster::start(5, seed).await;
     together.count(200, 0..5).await;
-    together.agree_on_the_truth().await;
+    together.wait_for_convergence().await;
 
     let island = BTreeSet::from([address(3), address(4)]);
-    with(&together.network, |net| net.island = island);
+    with(&together.network, |net| net.partitioned = island);
     together.count(200, 0..5).await;
     together
         .until("each side sees itself alone", |together| {
-            let seen: Vec<usize> = together.lives.iter().map(|life| *life.peers.borrow()).collect();
+            let seen: Vec<usize> = together.nodes.iter().map(|life| *life.peers.borrow()).collect();
             seen == [2, 2, 2, 1, 1]
         })
         .await;
     together.count(200, 0..5).await;
-    with(&together.network, |net| net.island.clear());
-    together.know_each_other(4).await;
-    together.agree_on_the_truth().await;
+    with(&together.network, |net| net.partitioned.clear());
+    together.wait_for_peers(4).await;
+    together.wait_for_convergence().await;
 
     // All know what it counted: a crash takes nothing with it.
-    together.lives[2].kill();
+    together.nodes[2].kill();
     together.join(2, 2).await;
     together.count(100, 0..2).await;
-    together.know_each_other(4).await;
+    together.wait_for_peers(4).await;
     together.count(200, 0..5).await;
-    together.agree_on_the_truth().await;
-    together.lives.iter().for_each(Life::kill);
+    together.wait_for_convergence().await;
+    together.nodes.iter().for_each(Incarnation::kill);
     with(&together.network, |net| net.faults)
 }
 
 #[tokio::test(start_paused = true)]
 async fn chitchat_and_the_core_converge_through_loss_a_partition_and_a_restart() {
     for seed in 0..10 {
-        let faults = lives_through_everything(seed).await;
+        let faults = run_fault_scenario(seed).await;
         println!("seed {seed}: {faults:?}");
-        assert!(faults.lost > 100 && faults.cut > 100, "seed {seed}: {faults:?}");
+        assert!(faults.lost > 100 && faults.blocked > 100, "seed {seed}: {faults:?}");
     }
 }
 

@@ -10,8 +10,8 @@ fn peer(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
 }
 
-fn plaintexts(message: &[u8], id: u32, room: usize) -> Vec<Vec<u8>> {
-    split(message, id, room)
+fn plaintexts(message: &[u8], id: u32, bytes_max: usize) -> Vec<Vec<u8>> {
+    split(message, id, bytes_max)
         .unwrap()
         .map(|(header, payload)| [header.as_slice(), payload].concat())
         .collect()
@@ -91,7 +91,7 @@ fn a_flood_of_fragments_stays_within_the_byte_bound() {
             assert!(reassembly.bytes <= Reassembly::BYTES_MAX, "{}", reassembly.bytes);
             assert_eq!(
                 reassembly.bytes,
-                reassembly.partials.iter().map(Partial::cost).sum::<usize>()
+                reassembly.partials.iter().map(PartialMessage::memory_bytes).sum::<usize>()
             );
         }
     }

@@ -11,16 +11,16 @@ use crate::crypto::keyring::{GossipKey, Keyring};
 
 const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The far end of a wire: a plain socket that sees datagrams as they are.
-struct Wire(StdUdpSocket);
+struct RawSocket(StdUdpSocket);
 
-impl Wire {
+impl RawSocket {
     fn new() -> Self {
         let bound = BoundSocket::bind(LOOPBACK).unwrap();
         bound.socket.set_nonblocking(false).unwrap();
-        bound.socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        bound.socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self(bound.socket)
     }
 
@@ -69,7 +69,7 @@ fn sent(transport: &Transport) -> u64 {
 }
 
 /// Hands `datagrams` of `from` to `to` by hand, and gives the messages that come of them once `from` has answered for them.
-async fn messages_of(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Transport>) -> Vec<Vec<u8>> {
+async fn deliver(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Transport>) -> Vec<Vec<u8>> {
     let (mut sender, mut receiver) = (receiver(from), receiver(to));
     for datagram in datagrams {
         from.socket.get_ref().send_to(datagram, to.address()).unwrap();
@@ -79,7 +79,7 @@ async fn messages_of(datagrams: &[Vec<u8>], from: &Arc<Transport>, to: &Arc<Tran
         tokio::select! {
             () = receiver.readable() => {}
             () = sender.readable() => {}
-            () = tokio::time::sleep(PATIENCE) => panic!("no message has come"),
+            () = tokio::time::sleep(TIMEOUT) => panic!("no message has come"),
         }
         while let Some(received) = receiver.receive(Duration::ZERO) {
             if let Received::Message(_, message) = received {
@@ -99,7 +99,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
         .map(|at| (at % 251) as u8)
         .collect();
     for datagram_bytes in [crate::DATAGRAM_BYTES_MIN, 1_200, 9_000, 65_000] {
-        let wire = Wire::new();
+        let wire = RawSocket::new();
         let transport = transport(datagram_bytes);
         Sender::new(Arc::clone(&transport))
             .send_message(wire.address(), &message)
@@ -112,7 +112,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
         let reversed: Vec<_> = datagrams.into_iter().rev().collect();
         let receiver = self::transport(datagram_bytes);
         assert_eq!(
-            messages_of(&reversed, &transport, &receiver).await,
+            deliver(&reversed, &transport, &receiver).await,
             std::slice::from_ref(&message)
         );
     }
@@ -122,7 +122,7 @@ async fn the_largest_membership_message_arrives_in_datagrams_of_the_size_that_is
 async fn a_frame_fills_a_datagram_to_the_last_byte_and_one_byte_more_is_not_sent() {
     const DATAGRAM_BYTES: usize = 1_200;
     let room = DATAGRAM_BYTES - Envelope::OVERHEAD_BYTES - fragment::FRAME_HEADER.len();
-    let wire = Wire::new();
+    let wire = RawSocket::new();
     let transport = transport(DATAGRAM_BYTES);
     let mut sender = Sender::new(Arc::clone(&transport));
     sender.send_frame(&[wire.address()], &vec![7; room + 1]).await;
@@ -149,7 +149,7 @@ fn the_socket_has_the_buffers_that_it_asked_for_or_the_most_that_the_kernel_gran
 }
 
 /// What `receiver` makes of `plaintext`, sealed as the first release seals.
-async fn of_first_release(receiver: &mut Receiver, plaintext: &[u8], at: Duration) -> String {
+async fn receive_legacy(receiver: &mut Receiver, plaintext: &[u8], at: Duration) -> String {
     let socket = StdUdpSocket::bind(LOOPBACK).unwrap();
     let mut datagram = Vec::new();
     envelope().seal(&mut StdRng::seed_from_u64(9), &[plaintext], &mut datagram);
@@ -159,7 +159,7 @@ async fn of_first_release(receiver: &mut Receiver, plaintext: &[u8], at: Duratio
     match receiver.receive(at).expect("it has arrived") {
         Received::Frame(_) => "frame",
         Received::Message(..) => "message",
-        Received::Unproven(from) => {
+        Received::Unverified(from) => {
             assert_eq!(from, socket.local_addr().unwrap());
             "call"
         }
@@ -184,28 +184,28 @@ async fn of_the_first_release_only_what_names_this_life_is_taken_and_frames_whil
     let second = Duration::from_secs(1);
     let this_life = message(1_700_000_000_000_000);
     assert_eq!(
-        of_first_release(&mut receiver, &this_life, second).await,
+        receive_legacy(&mut receiver, &this_life, second).await,
         "message"
     );
     let former_life = message(1_600_000_000_000_000);
     assert_eq!(
-        of_first_release(&mut receiver, &former_life, second).await,
+        receive_legacy(&mut receiver, &former_life, second).await,
         "call"
     );
     assert_eq!(
-        of_first_release(&mut receiver, &former_life, second).await,
+        receive_legacy(&mut receiver, &former_life, second).await,
         "nothing",
         "calls are few"
     );
     let nothing_new = [1, 83, 176, 0, 2, 0];
     assert_eq!(
-        of_first_release(&mut receiver, &nothing_new, second * 2).await,
+        receive_legacy(&mut receiver, &nothing_new, second * 2).await,
         "nothing"
     );
 
     let frame = [0, 3, 1];
-    assert_eq!(of_first_release(&mut receiver, &frame, second).await, "nothing");
-    receiver.set_unnumbered_members(true);
-    assert_eq!(of_first_release(&mut receiver, &frame, second).await, "frame");
-    assert_eq!(transport.counters().unproven.get(), 3);
+    assert_eq!(receive_legacy(&mut receiver, &frame, second).await, "nothing");
+    receiver.set_legacy_peers(true);
+    assert_eq!(receive_legacy(&mut receiver, &frame, second).await, "frame");
+    assert_eq!(transport.counters().unverified.get(), 3);
 }

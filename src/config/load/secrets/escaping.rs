@@ -1,22 +1,22 @@
 //! The inverse of expansion: writes settings so that literal text stays literal and variables are read at startup.
 
-use super::{Place, decode, public_bytes, references_in};
+use super::{SettingContext, decode, public_bytes, references_in};
 use crate::document::{Item, Secret};
 
 impl Item {
     /// Returns the text of a configuration file that has these settings after its references are expanded.
     #[doc(hidden)]
     pub fn to_configuration_file(&self) -> String {
-        let child = |place: Place, name: &str| {
-            let (values, key) = place.values.child(name)?;
-            Some(place.below(values, key))
+        let child = |setting: SettingContext, name: &str| {
+            let (values, key) = setting.values.child(name)?;
+            Some(setting.child(values, key))
         };
-        let write = |place: Place, secret: &Secret| {
-            let form = place.expanded_form()?;
-            Some(secret.written(public_bytes(form, &secret.text)))
+        let write = |setting: SettingContext, secret: &Secret| {
+            let form = setting.expanded_form()?;
+            Some(secret.unexpanded(public_bytes(form, &secret.text)))
         };
         let mut document = self.clone();
-        document.rewrite_texts(Place::root(), &child, &write);
+        document.rewrite_texts(SettingContext::root(), &child, &write);
         document.to_yaml()
     }
 }
@@ -29,14 +29,14 @@ impl Secret {
 
     /// Returns whether expansion finds each reference. A literal `$` before one would escape it.
     pub fn is_writable(&self) -> bool {
-        let written = self.written(0);
+        let written = self.unexpanded(0);
         let found = references_in(&written).filter(|found| found.name("escape").is_none());
         let names = found.map(|found| found.name("variable").map(|name| name.as_str()));
         names.eq(self.variables.iter().map(|(_, name)| Some(name.as_str())))
     }
 
     /// Returns the text with references and escapes. The first `public_bytes` are not expanded, and have no variable.
-    fn written(&self, public_bytes: usize) -> String {
+    fn unexpanded(&self, public_bytes: usize) -> String {
         let (mut written, mut done) = (self.text[..public_bytes].to_owned(), public_bytes);
         for (range, name) in &self.variables {
             push_escaped(&mut written, &self.text[done..range.start]);

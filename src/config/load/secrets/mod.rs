@@ -17,12 +17,12 @@ use sha2::{Digest as _, Sha256};
 
 use super::layer::Layer;
 use crate::diagnostics::error::{ConfigError, Origin};
-use crate::schema::forms::{Form, Hides};
-use crate::schema::setting::{Key, References};
-use crate::schema::values::Values;
+use crate::schema::forms::{TextFormat, Redaction};
+use crate::schema::setting::{Key, ReferenceMode};
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::text::format::hex;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 use crate::tree::{Node, Value};
 
 /// Largest secret file. An htpasswd file with the maximum of 10,000 users has about 1.3 MB.
@@ -32,7 +32,7 @@ const SECRET_FILE_BYTES_MAX: usize = 2 << 20;
 const EXPANDED_BYTES_MAX: usize = 64 << 20;
 
 /// Settings whose text commonly contains `${…}` with another meaning: scripts and capture groups.
-const OWN_SYNTAX: [&str; 2] = ["body", "replacement"];
+const TEMPLATE_SETTINGS: [&str; 2] = ["body", "replacement"];
 
 static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r"(?x) (?<escape>\$)? \$\{ (?:
@@ -119,13 +119,13 @@ impl Layer {
             is_unused,
             sources,
             cache: HashMap::new(),
-            bytes: 0,
+            expanded_bytes: 0,
             path: String::new(),
-            errors: &mut self.conflicts,
+            errors: &mut self.errors,
             warnings: &mut self.warnings,
             secret_files: &mut self.secret_files,
         };
-        expander.visit(&mut self.root, Place::root());
+        expander.visit(&mut self.root, SettingContext::root());
     }
 
     /// Sets the setting at `path` to the secret in `file`.
@@ -133,7 +133,7 @@ impl Layer {
     pub fn set_from_file(&mut self, path: &[&str], origin: Origin, file: &Path, sources: SecretSources<'_>) {
         self.secret_files.push(file.to_owned());
         let secret = sources.read_file(file).unwrap_or_else(|problem| {
-            self.conflicts.push(ConfigError {
+            self.errors.push(ConfigError {
                 origin: origin.clone(),
                 key: path.join("."),
                 problem,
@@ -146,9 +146,9 @@ impl Layer {
 }
 
 /// Returns a valid value of `form` that differs for each `text`, because some secrets must be unique.
-fn stand_in(form: &Form, text: &str) -> String {
-    let mut examples = form.fits.iter();
-    let example = examples.find(|example| form.shown(example) != **example);
+fn placeholder(form: &TextFormat, text: &str) -> String {
+    let mut examples = form.examples.iter();
+    let example = examples.find(|example| form.redact(example) != **example);
     match example.copied().unwrap_or_default() {
         pem if pem.contains('\n') => pem.to_owned(),
         example => {
@@ -159,10 +159,10 @@ fn stand_in(form: &Form, text: &str) -> String {
 }
 
 /// Returns the length of the prefix of `text` that is not redacted, and therefore not expanded.
-fn public_bytes(form: &Form, text: &str) -> usize {
-    match form.hides {
-        Hides::Behind(public) => public(text).len(),
-        Hides::All | Hides::Nothing => 0,
+fn public_bytes(form: &TextFormat, text: &str) -> usize {
+    match form.redaction {
+        Redaction::AfterPrefix(public) => public(text).len(),
+        Redaction::All | Redaction::Never => 0,
     }
 }
 
@@ -179,31 +179,31 @@ fn references_in(text: &str) -> impl Iterator<Item = Captures<'_>> {
 
 /// The setting that a node belongs to.
 #[derive(Clone, Copy)]
-struct Place {
-    values: Values,
+struct SettingContext {
+    values: ValueType,
     name: &'static str,
-    references: References,
+    references: ReferenceMode,
 }
 
-impl Place {
+impl SettingContext {
     fn root() -> Self {
         Self {
-            values: Values::Keys(&ROOT),
+            values: ValueType::Object(&ROOT),
             name: "",
-            references: References::Value,
+            references: ReferenceMode::Value,
         }
     }
 
     /// Returns the form of this setting if references are expanded in it.
-    fn expanded_form(self) -> Option<&'static Form> {
-        let form = self.values.secret_form();
-        form.filter(|_| self.references != References::Literal)
+    fn expanded_form(self) -> Option<&'static TextFormat> {
+        let form = self.values.secret_format();
+        form.filter(|_| self.references != ReferenceMode::Literal)
     }
 
-    fn below(self, values: Values, key: Option<&'static Key>) -> Self {
+    fn child(self, values: ValueType, key: Option<&'static Key>) -> Self {
         let references = match (self.references, key) {
-            (References::Literal | References::Forwarded, _) | (_, None) => self.references,
-            (_, Some(key)) if !key.in_file => References::Literal,
+            (ReferenceMode::Literal | ReferenceMode::Forwarded, _) | (_, None) => self.references,
+            (_, Some(key)) if !key.in_file => ReferenceMode::Literal,
             (_, Some(key)) => key.references,
         };
         Self {
@@ -220,7 +220,7 @@ struct Expander<'e> {
     is_unused: fn(&str) -> bool,
     /// Results by reference, so that all uses get the same value even if a file changes meanwhile.
     cache: HashMap<String, Result<Arc<str>, String>>,
-    bytes: usize,
+    expanded_bytes: usize,
     /// The key of the current node, such as `rules[0].exempt[1]`.
     path: String,
     errors: &'e mut Vec<ConfigError>,
@@ -229,12 +229,12 @@ struct Expander<'e> {
 }
 
 impl Expander<'_> {
-    fn visit(&mut self, node: &mut Node, place: Place) {
+    fn visit(&mut self, node: &mut Node, setting: SettingContext) {
         let length = self.path.len();
         match &mut node.value {
             Value::Scalar(text) if text.contains('$') || text.starts_with(['{', '%', '<', '_']) => {
                 let text = Arc::clone(text);
-                self.visit_scalar(node, &text, place);
+                self.visit_scalar(node, &text, setting);
             }
             Value::Null | Value::Scalar(_) => {}
             Value::List(nodes) => {
@@ -242,7 +242,7 @@ impl Expander<'_> {
                 for (index, mut element) in std::mem::replace(nodes, expanded).into_iter().enumerate() {
                     let was_scalar = matches!(element.value, Value::Scalar(_));
                     self.path.extend(["[", &index.to_string(), "]"]);
-                    self.visit(&mut element, place);
+                    self.visit(&mut element, setting);
                     self.path.truncate(length);
                     match element.value {
                         Value::List(lines) if was_scalar => nodes.extend(lines),
@@ -252,30 +252,30 @@ impl Expander<'_> {
             }
             Value::Map(entries) => {
                 for entry in entries {
-                    let Some((values, key)) = place.values.child(&entry.key) else {
+                    let Some((values, key)) = setting.values.child(&entry.key) else {
                         continue;
                     };
                     self.path
                         .extend([if length == 0 { "" } else { "." }, &shown(&entry.key)]);
-                    self.visit(&mut entry.node, place.below(values, key));
+                    self.visit(&mut entry.node, setting.child(values, key));
                     self.path.truncate(length);
                 }
             }
         }
     }
 
-    fn visit_scalar(&mut self, node: &mut Node, text: &str, place: Place) {
+    fn visit_scalar(&mut self, node: &mut Node, text: &str, setting: SettingContext) {
         if !matches!(&node.origin, Origin::File { file, .. } if self.files.contains(&&**file)) {
             return;
         }
-        let Some(form) = place.expanded_form() else {
-            if REFERENCE.is_match(text) && !OWN_SYNTAX.contains(&place.name) {
+        let Some(form) = setting.expanded_form() else {
+            if REFERENCE.is_match(text) && !TEMPLATE_SETTINGS.contains(&setting.name) {
                 self.warn_not_secret(&node.origin);
             }
             return;
         };
-        if place.references == References::Forwarded && self.is_literal_text(text) {
-            let warning = self.message(
+        if setting.references == ReferenceMode::Forwarded && self.is_literal_text(text) {
+            let warning = self.diagnostic(
                 &node.origin,
                 "`${…}` is sent literally, because the variable is not set",
                 "set it, or write `$${` for a literal `${`",
@@ -286,19 +286,19 @@ impl Expander<'_> {
             .captures(text)
             .is_some_and(|found| found[0].len() == text.len() && found.name("escape").is_none());
         let expanded = if is_whole {
-            self.expand_whole(text, form, place.references, &node.origin)
+            self.expand_whole(text, form, setting.references, &node.origin)
         } else {
-            self.expand_parts(text, form, place.references, &node.origin)
+            self.expand_parts(text, form, setting.references, &node.origin)
         };
         match expanded {
             Ok(value) => node.value = value,
-            Err(Wrong { problem, .. }) if (self.is_unused)(&self.path) => {
-                let warning = self.message(&node.origin, format!("not validated: {problem}"), "");
+            Err(BadValue { problem, .. }) if (self.is_unused)(&self.path) => {
+                let warning = self.diagnostic(&node.origin, format!("not validated: {problem}"), "");
                 self.warnings.push(warning);
-                node.value = Value::Scalar(stand_in(form, text).into());
+                node.value = Value::Scalar(placeholder(form, text).into());
             }
-            Err(Wrong { problem, remedy }) => {
-                let error = self.message(&node.origin, problem, remedy);
+            Err(BadValue { problem, remedy }) => {
+                let error = self.diagnostic(&node.origin, problem, remedy);
                 self.errors.push(error);
             }
         }
@@ -327,19 +327,19 @@ impl Expander<'_> {
     fn expand_whole(
         &mut self,
         reference: &str,
-        form: &Form,
-        references: References,
+        form: &TextFormat,
+        references: ReferenceMode,
         origin: &Origin,
-    ) -> Result<Value, Wrong> {
+    ) -> Result<Value, BadValue> {
         let secret = self.read(&REFERENCE.captures(reference).expect("the caller matched it"))?;
-        if matches!(form.hides, Hides::Behind(public) if public(&secret).len() == secret.len()) {
-            return wrong(
+        if matches!(form.redaction, Redaction::AfterPrefix(public) if public(&secret).len() == secret.len()) {
+            return fail(
                 format!("the value of `{}` is not a secret", shown(reference)),
                 "a reference can hold PEM, a query or a header value; write file paths, addresses and names \
                  directly",
             );
         }
-        if references != References::Lines {
+        if references != ReferenceMode::Lines {
             return Ok(Value::Scalar(secret));
         }
         let lines = secret.lines().map(str::trim);
@@ -347,7 +347,7 @@ impl Expander<'_> {
         let lines: Vec<_> = lines.map(|line| Node::scalar(origin.clone(), line)).collect();
         self.reserve(lines.len() * size_of::<Node>())?;
         if lines.is_empty() {
-            return wrong(
+            return fail(
                 format!("`{}` has only comments", shown(reference)),
                 "add an entry",
             );
@@ -359,10 +359,10 @@ impl Expander<'_> {
     fn expand_parts(
         &mut self,
         text: &str,
-        form: &Form,
-        references: References,
+        form: &TextFormat,
+        references: ReferenceMode,
         origin: &Origin,
-    ) -> Result<Value, Wrong> {
+    ) -> Result<Value, BadValue> {
         let (public, hidden) = text.split_at(public_bytes(form, text));
         if REFERENCE.is_match(public) {
             self.warn_not_secret(origin);
@@ -380,11 +380,11 @@ impl Expander<'_> {
         }
         expanded.push_str(&hidden[done..]);
         // Forwarded values have variables of their own, such as `$(claims.sub)`.
-        has_other_syntax |= references != References::Forwarded
+        has_other_syntax |= references != ReferenceMode::Forwarded
             && done == 0
             && LIKELY_PLACEHOLDER.is_match(hidden.trim_start_matches('='));
         if has_other_syntax || SHELL_VARIABLE.is_match(&hidden[done..]) {
-            let warning = self.message(
+            let warning = self.diagnostic(
                 origin,
                 "the value resembles a variable, but is used literally",
                 "use `${env:NAME}` to read a variable",
@@ -394,7 +394,7 @@ impl Expander<'_> {
         Ok(Value::Scalar(expanded.into()))
     }
 
-    fn read(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, Wrong> {
+    fn read(&mut self, reference: &Captures<'_>) -> Result<Arc<str>, BadValue> {
         self.reserve(0)?;
         let file = reference.name("file").map(|path| Path::new(path.as_str()));
         let variable = reference.name("bare").or(reference.name("variable"));
@@ -409,15 +409,15 @@ impl Expander<'_> {
             secret.map(Arc::from)
         });
         let remedy = variable.map_or("", |_| "set it, or write `$${` for a literal `${`");
-        let secret = secret.clone().or_else(|problem| wrong(problem, remedy))?;
+        let secret = secret.clone().or_else(|problem| fail(problem, remedy))?;
         self.reserve(secret.len())?;
         Ok(secret)
     }
 
-    fn reserve(&mut self, bytes: usize) -> Result<(), Wrong> {
-        self.bytes = self.bytes.saturating_add(bytes);
-        if self.bytes > EXPANDED_BYTES_MAX {
-            return wrong(
+    fn reserve(&mut self, bytes: usize) -> Result<(), BadValue> {
+        self.expanded_bytes = self.expanded_bytes.saturating_add(bytes);
+        if self.expanded_bytes > EXPANDED_BYTES_MAX {
+            return fail(
                 "the expanded secrets exceed 64 MiB",
                 "set shared values once, in `all_routes`",
             );
@@ -426,7 +426,7 @@ impl Expander<'_> {
     }
 
     fn warn_not_secret(&mut self, origin: &Origin) {
-        let warning = self.message(
+        let warning = self.diagnostic(
             origin,
             "`${…}` is used literally, because only secrets are read from variables and files",
             "write the value directly, or render the file with a tool such as `envsubst`",
@@ -434,7 +434,7 @@ impl Expander<'_> {
         self.warnings.push(warning);
     }
 
-    fn message(&self, origin: &Origin, problem: impl Into<String>, remedy: impl Into<String>) -> ConfigError {
+    fn diagnostic(&self, origin: &Origin, problem: impl Into<String>, remedy: impl Into<String>) -> ConfigError {
         ConfigError {
             origin: origin.clone(),
             key: self.path.clone(),

@@ -34,7 +34,7 @@ pub type QueryChanges = Changes<String, String>;
 impl<N: fmt::Debug, V> fmt::Debug for Changes<N, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
-            |valued: &[(N, V)]| format!("{:?}", valued.iter().map(|(name, _)| name).collect::<Vec<_>>());
+            |pairs: &[(N, V)]| format!("{:?}", pairs.iter().map(|(name, _)| name).collect::<Vec<_>>());
         f.debug_struct("Changes")
             .field("remove", &self.remove)
             .field("rename", &self.rename)

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::text::scalars::{Wrong, invalid};
+use crate::text::scalars::{BadValue, invalid};
 
 /// The `llm` settings of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl LlmConfig {
 }
 
 /// Validates the name of a model, which can end in `*`.
-pub(crate) fn model_pattern(text: &str) -> Result<(), Wrong> {
+pub(crate) fn check_model_pattern(text: &str) -> Result<(), BadValue> {
     if text.is_empty() || text.trim() != text || text.strip_suffix('*').unwrap_or(text).contains('*') {
         return invalid(
             "model",

@@ -15,7 +15,7 @@ use crate::text::format::text;
 
 /// What a route demands of requests and says of itself beside where they go.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RouteTerms {
+pub struct RoutePolicies {
     /// Which pages of other sites may call it from a browser.
     pub cors: Option<CorsConfig>,
     /// Which addresses may call it.
@@ -130,9 +130,9 @@ impl IdGenerator {
     }
 }
 
-impl RouteTerms {
+impl RoutePolicies {
     /// Adds what is said to the route `json`, in the shape of the file.
-    pub(crate) fn add_to(&self, json: &mut Value) {
+    pub(crate) fn add_to_json(&self, json: &mut Value) {
         json["cors"] = self.cors.as_ref().map(CorsConfig::to_json).into();
         json["ip_restriction"] = self.ip_restriction.as_ref().map(IpRestriction::to_json).into();
         json["user_agents"] = self.user_agents.as_ref().map(UserAgents::to_json).into();
@@ -154,7 +154,7 @@ impl CorsConfig {
         json!({
             "origins": match &self.origins {
                 Origins::Any => "*".into(),
-                Origins::These(these) => these.iter().map(origin).collect::<Value>(),
+                Origins::These(origins) => origins.iter().map(origin).collect::<Value>(),
             },
             "methods": self.methods.iter().map(Method::as_str).collect::<Value>(),
             "headers": self.headers.as_deref().map(names),

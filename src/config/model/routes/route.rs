@@ -8,7 +8,7 @@ use weir_auth::AuthConfig;
 
 use super::changes::{HeaderChanges, QueryChanges, ResponseChanges};
 use super::pattern::{Pattern, Replacement};
-use super::policies::RouteTerms;
+use super::policies::RoutePolicies;
 use super::template::Template;
 use crate::request::path::EscapedSlashes;
 
@@ -37,7 +37,7 @@ pub struct RouteConfig {
     /// What it changes of responses.
     pub response_headers: ResponseChanges,
     /// What it demands of requests and says to browsers.
-    pub terms: RouteTerms,
+    pub terms: RoutePolicies,
 }
 
 impl RouteConfig {
@@ -176,7 +176,7 @@ pub enum RouteAction {
     /// An upstream answers it.
     Forward(Forward),
     /// One of these takes it, by weight. Without any that has one, the answer is 500.
-    Split(Vec<RoutePart>),
+    Split(Vec<WeightedAction>),
     /// The client is sent elsewhere.
     Redirect(Redirect),
     /// It gets this answer.
@@ -187,30 +187,30 @@ impl RouteAction {
     /// The ways to upstreams that a request may take.
     #[doc(hidden)]
     pub fn forwards(&self) -> impl Iterator<Item = &Forward> {
-        let (only, parts): (_, &[RoutePart]) = match self {
+        let (only, parts): (_, &[WeightedAction]) = match self {
             Self::Forward(forward) => (Some(forward), &[]),
             Self::Split(parts) => (None, parts),
             Self::Redirect(_) | Self::Respond(_) => (None, &[]),
         };
         only.into_iter()
-            .chain(parts.iter().filter_map(RoutePart::forward))
+            .chain(parts.iter().filter_map(WeightedAction::forward))
     }
 }
 
 /// One of several that share the requests of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RoutePart {
+pub struct WeightedAction {
     /// Its share beside the weights of the others, at most 1,000,000; 0 gets nothing.
     pub weight: u32,
     /// What becomes of a request that it takes.
-    pub action: PartAction,
+    pub action: SplitAction,
 }
 
-impl RoutePart {
+impl WeightedAction {
     fn forward(&self) -> Option<&Forward> {
         match &self.action {
-            PartAction::Forward(forward) => Some(forward),
-            PartAction::Refuse(_) => None,
+            SplitAction::Forward(forward) => Some(forward),
+            SplitAction::Refuse(_) => None,
         }
     }
 }
@@ -218,7 +218,7 @@ impl RoutePart {
 /// What becomes of a request that one of several takes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly every part forwards")]
-pub enum PartAction {
+pub enum SplitAction {
     /// An upstream answers it.
     Forward(Forward),
     /// There is no upstream: it is refused with this status, 400 to 599.
@@ -305,7 +305,7 @@ impl PathChange {
         match self {
             Self::Prefix(_) => true,
             Self::Full(_) => false,
-            Self::Regex(pattern, _) => pattern.group(Self::REST).is_some(),
+            Self::Regex(pattern, _) => pattern.group_index(Self::REST).is_some(),
         }
     }
 }

@@ -10,24 +10,24 @@ use std::borrow::Cow;
 const DEPTH_MAX: usize = 32;
 
 /// What begins a part that is worked out.
-const MARK: &str = "$(";
+const EXPRESSION_START: &str = "$(";
 
 /// A text with parts that are worked out for each request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
-    parts: Vec<Part>,
+    parts: Vec<TemplatePart>,
     /// Whether it asks for what a token says.
     pub(crate) has_claims: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum TemplatePart {
     Text(String),
-    WorkedOut(Expression),
+    Expression(Expression),
 }
 
 /// What a request has that a template can ask for. `None` where it has no such thing.
-pub trait Circumstances {
+pub trait TemplateContext {
     /// The first line of a header field, whose name is in lower case.
     fn header(&self, name: &str) -> Option<Cow<'_, [u8]>>;
     /// The first value of a parameter of the query, decoded.
@@ -40,18 +40,18 @@ pub trait Circumstances {
 
 /// Where a value of the request stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum Namespace {
     Headers,
     Parameters,
     Captures,
     Claims,
 }
 
-const PLACES: [(&str, Place); 4] = [
-    ("claims", Place::Claims),
-    ("headers", Place::Headers),
-    ("query_params", Place::Parameters),
-    ("uri_captures", Place::Captures),
+const NAMESPACES: [(&str, Namespace); 4] = [
+    ("claims", Namespace::Claims),
+    ("headers", Namespace::Headers),
+    ("query_params", Namespace::Parameters),
+    ("uri_captures", Namespace::Captures),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,12 +59,12 @@ enum Expression {
     Nil,
     Bool(bool),
     Text(String),
-    Of(Place, String),
+    Variable(Namespace, String),
     Not(Box<Expression>),
     And(Box<Expression>, Box<Expression>),
     Or(Box<Expression>, Box<Expression>),
-    IsEqual(Box<Expression>, Box<Expression>),
-    Joined(Box<Expression>, Box<Expression>),
+    Equal(Box<Expression>, Box<Expression>),
+    Concat(Box<Expression>, Box<Expression>),
     /// From one place to another, counted from 1, or from the end where negative.
     Slice(Box<Expression>, i32, i32),
     Lower(Box<Expression>),
@@ -80,35 +80,35 @@ enum Value<'v> {
 }
 
 impl Template {
-    /// Reads `text`; `None` if nothing in it is worked out.
+    /// Reads `parse_string`; `None` if nothing in it is worked out.
     ///
     /// # Errors
     /// It asks for something of the request in words that are not known; the error is the part in question.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
         let (mut parts, mut plain, mut has_claims) = (Vec::new(), String::new(), false);
         let mut rest = text;
-        while let Some((before, after)) = rest.split_once(MARK) {
+        while let Some((before, after)) = rest.split_once(EXPRESSION_START) {
             plain.push_str(before);
-            let mut reader = Reader {
+            let mut parser = Parser {
                 rest: after,
                 depth: 0,
                 has_claims: false,
             };
-            match reader.any().filter(|_| reader.take(")")) {
+            match parser.parse_or().filter(|_| parser.take(")")) {
                 Some(expression) => {
                     if !plain.is_empty() {
-                        parts.push(Part::Text(std::mem::take(&mut plain)));
+                        parts.push(TemplatePart::Text(std::mem::take(&mut plain)));
                     }
-                    parts.push(Part::WorkedOut(expression));
-                    has_claims |= reader.has_claims;
-                    rest = reader.rest;
+                    parts.push(TemplatePart::Expression(expression));
+                    has_claims |= parser.has_claims;
+                    rest = parser.rest;
                 }
-                None if PLACES.iter().any(|(name, _)| enclosed(after).contains(name)) => {
-                    return Err(format!("{MARK}{}", enclosed(after)));
+                None if NAMESPACES.iter().any(|(name, _)| enclosed(after).contains(name)) => {
+                    return Err(format!("{EXPRESSION_START}{}", enclosed(after)));
                 }
                 // A text may have these signs and mean nothing by them.
                 None => {
-                    plain.push_str(MARK);
+                    plain.push_str(EXPRESSION_START);
                     rest = after;
                 }
             }
@@ -118,33 +118,33 @@ impl Template {
         }
         plain.push_str(rest);
         if !plain.is_empty() {
-            parts.push(Part::Text(plain));
+            parts.push(TemplatePart::Text(plain));
         }
         Ok(Some(Self { parts, has_claims }))
     }
 
-    /// Returns a value that evaluates to `text` for every request.
+    /// Returns a value that evaluates to `parse_string` for every request.
     #[doc(hidden)]
     #[must_use]
     pub fn escape(text: &str) -> String {
-        text.replace(MARK, "$('$(')")
+        text.replace(EXPRESSION_START, "$('$(')")
     }
 
     /// Whether some of it looks like a part that is worked out, and is none.
     #[doc(hidden)]
-    pub fn has_other_parts(&self) -> bool {
-        let is_other = |part: &Part| matches!(part, Part::Text(text) if text.contains(MARK));
+    pub fn has_unparsed_parts(&self) -> bool {
+        let is_other = |part: &TemplatePart| matches!(part, TemplatePart::Text(text) if text.contains(EXPRESSION_START));
         self.parts.iter().any(is_other)
     }
 
     /// What it comes to; nothing of a request that is not there adds nothing.
     #[must_use]
-    pub fn work_out(&self, request: &impl Circumstances) -> Vec<u8> {
+    pub fn work_out(&self, request: &impl TemplateContext) -> Vec<u8> {
         let mut whole = Vec::new();
         for part in &self.parts {
             match part {
-                Part::Text(text) => whole.extend_from_slice(text.as_bytes()),
-                Part::WorkedOut(expression) => match expression.value(request) {
+                TemplatePart::Text(text) => whole.extend_from_slice(text.as_bytes()),
+                TemplatePart::Expression(expression) => match expression.evaluate(request) {
                     Value::Text(text) => whole.extend_from_slice(&text),
                     Value::Bool(true) => whole.extend_from_slice(b"true"),
                     Value::Bool(false) | Value::Nil => {}
@@ -157,14 +157,14 @@ impl Template {
 
 impl Value<'_> {
     /// As Lua has it: all but `nil` and `false`.
-    fn holds(&self) -> bool {
+    fn is_truthy(&self) -> bool {
         !matches!(self, Self::Nil | Self::Bool(false))
     }
 }
 
 impl Expression {
-    fn value<'v>(&'v self, request: &'v impl Circumstances) -> Value<'v> {
-        let changed = |of: &'v Self, change: fn(&[u8]) -> Vec<u8>| match of.value(request) {
+    fn evaluate<'v>(&'v self, request: &'v impl TemplateContext) -> Value<'v> {
+        let changed = |operand: &'v Self, change: fn(&[u8]) -> Vec<u8>| match operand.evaluate(request) {
             Value::Text(text) => Value::Text(change(&text).into()),
             other => other,
         };
@@ -172,40 +172,40 @@ impl Expression {
             Self::Nil => Value::Nil,
             Self::Bool(value) => Value::Bool(*value),
             Self::Text(text) => Value::Text(text.as_bytes().into()),
-            Self::Of(place, name) => {
-                let found = match place {
-                    Place::Headers => request.header(name),
-                    Place::Parameters => request.parameter(name),
-                    Place::Captures => request.capture(name),
-                    Place::Claims => request.claim(name),
+            Self::Variable(namespace, name) => {
+                let found = match namespace {
+                    Namespace::Headers => request.header(name),
+                    Namespace::Parameters => request.parameter(name),
+                    Namespace::Captures => request.capture(name),
+                    Namespace::Claims => request.claim(name),
                 };
                 found.map_or(Value::Nil, Value::Text)
             }
-            Self::Not(of) => Value::Bool(!of.value(request).holds()),
-            Self::And(one, other) => match one.value(request) {
-                value if value.holds() => other.value(request),
+            Self::Not(operand) => Value::Bool(!operand.evaluate(request).is_truthy()),
+            Self::And(one, other) => match one.evaluate(request) {
+                value if value.is_truthy() => other.evaluate(request),
                 value => value,
             },
-            Self::Or(one, other) => match one.value(request) {
-                value if value.holds() => value,
-                _ => other.value(request),
+            Self::Or(one, other) => match one.evaluate(request) {
+                value if value.is_truthy() => value,
+                _ => other.evaluate(request),
             },
-            Self::IsEqual(one, other) => Value::Bool(one.value(request) == other.value(request)),
-            Self::Joined(one, other) => match (one.value(request), other.value(request)) {
+            Self::Equal(one, other) => Value::Bool(one.evaluate(request) == other.evaluate(request)),
+            Self::Concat(one, other) => match (one.evaluate(request), other.evaluate(request)) {
                 (Value::Text(one), Value::Text(other)) => Value::Text([one, other].concat().into()),
                 _ => Value::Nil,
             },
-            Self::Slice(of, first, last) => match of.value(request) {
+            Self::Slice(operand, first, last) => match operand.evaluate(request) {
                 Value::Text(text) => Value::Text(slice(&text, *first, *last).to_vec().into()),
                 other => other,
             },
-            Self::Lower(of) => changed(of, <[u8]>::to_ascii_lowercase),
-            Self::Upper(of) => changed(of, <[u8]>::to_ascii_uppercase),
+            Self::Lower(operand) => changed(operand, <[u8]>::to_ascii_lowercase),
+            Self::Upper(operand) => changed(operand, <[u8]>::to_ascii_uppercase),
         }
     }
 }
 
-/// `text` up to the parenthesis that closes the one before it.
+/// `parse_string` up to the parenthesis that closes the one before it.
 fn enclosed(text: &str) -> &str {
     let mut open = 1_usize;
     let end = text.find(|c| {
@@ -222,139 +222,139 @@ fn enclosed(text: &str) -> &str {
 /// `string.sub` of Lua.
 fn slice(text: &[u8], first: i32, last: i32) -> &[u8] {
     let length = i64::try_from(text.len()).unwrap_or(i64::MAX);
-    let from_start = |place: i32| {
-        let place = i64::from(place);
-        if place < 0 { length + place + 1 } else { place }
+    let from_start = |index: i32| {
+        let index = i64::from(index);
+        if index < 0 { length + index + 1 } else { index }
     };
     let (first, last) = (from_start(first).max(1), from_start(last).min(length));
-    let place = |at: i64| usize::try_from(at).unwrap_or(0);
-    text.get(place(first - 1)..place(last)).unwrap_or_default()
+    let index = |at: i64| usize::try_from(at).unwrap_or(0);
+    text.get(index(first - 1)..index(last)).unwrap_or_default()
 }
 
 /// Reads an expression from the front of a text.
-struct Reader<'t> {
+struct Parser<'t> {
     rest: &'t str,
     depth: usize,
     has_claims: bool,
 }
 
-impl<'t> Reader<'t> {
-    fn any(&mut self) -> Option<Expression> {
+impl<'t> Parser<'t> {
+    fn parse_or(&mut self) -> Option<Expression> {
         if self.depth == DEPTH_MAX {
             return None;
         }
         self.depth += 1;
-        let mut one = self.all()?;
+        let mut one = self.parse_and()?;
         while self.take_word("or") {
-            one = Expression::Or(one.into(), self.all()?.into());
+            one = Expression::Or(one.into(), self.parse_and()?.into());
         }
         self.depth -= 1;
         Some(one)
     }
 
-    fn all(&mut self) -> Option<Expression> {
-        let mut one = self.comparison()?;
+    fn parse_and(&mut self) -> Option<Expression> {
+        let mut one = self.parse_comparison()?;
         while self.take_word("and") {
-            one = Expression::And(one.into(), self.comparison()?.into());
+            one = Expression::And(one.into(), self.parse_comparison()?.into());
         }
         Some(one)
     }
 
-    fn comparison(&mut self) -> Option<Expression> {
-        let one = self.joined()?;
+    fn parse_comparison(&mut self) -> Option<Expression> {
+        let one = self.parse_concat()?;
         if self.take("==") {
-            return Some(Expression::IsEqual(one.into(), self.joined()?.into()));
+            return Some(Expression::Equal(one.into(), self.parse_concat()?.into()));
         }
         if self.take("~=") {
-            let equal = Expression::IsEqual(one.into(), self.joined()?.into());
+            let equal = Expression::Equal(one.into(), self.parse_concat()?.into());
             return Some(Expression::Not(equal.into()));
         }
         Some(one)
     }
 
-    fn joined(&mut self) -> Option<Expression> {
-        let mut one = self.single()?;
+    fn parse_concat(&mut self) -> Option<Expression> {
+        let mut one = self.parse_unary()?;
         while self.take("..") {
-            one = Expression::Joined(one.into(), self.single()?.into());
+            one = Expression::Concat(one.into(), self.parse_unary()?.into());
         }
         Some(one)
     }
 
-    fn single(&mut self) -> Option<Expression> {
+    fn parse_unary(&mut self) -> Option<Expression> {
         if self.take_word("not") {
             self.depth += 1;
-            let of = if self.depth < DEPTH_MAX {
-                self.single()?
+            let operand = if self.depth < DEPTH_MAX {
+                self.parse_unary()?
             } else {
                 return None;
             };
             self.depth -= 1;
-            return Some(Expression::Not(of.into()));
+            return Some(Expression::Not(operand.into()));
         }
         let mut one = if self.take("(") {
-            let inner = self.any()?;
+            let inner = self.parse_or()?;
             self.take(")").then_some(inner)?
         } else if self.rest.trim_start().starts_with(['\'', '"']) {
-            Expression::Text(self.text()?)
+            Expression::Text(self.parse_string()?)
         } else {
-            match self.word() {
+            match self.next_word() {
                 "nil" => Expression::Nil,
                 "true" => Expression::Bool(true),
                 "false" => Expression::Bool(false),
-                name => self.of_request(name)?,
+                name => self.parse_variable(name)?,
             }
         };
         while self.take(":") {
-            one = self.method(one)?;
+            one = self.parse_method(one)?;
         }
         Some(one)
     }
 
     /// `NAME.x`, `NAME['x']` or `NAME[1]`.
-    fn of_request(&mut self, name: &str) -> Option<Expression> {
-        let (_, place) = PLACES.iter().find(|(known, _)| *known == name)?;
+    fn parse_variable(&mut self, name: &str) -> Option<Expression> {
+        let (_, namespace) = NAMESPACES.iter().find(|(known, _)| *known == name)?;
         let key = if self.take(".") {
-            self.word().to_owned()
+            self.next_word().to_owned()
         } else {
             self.take("[").then_some(())?;
             let is_number = self.rest.trim_start().starts_with(|c: char| c.is_ascii_digit());
             let key = if is_number {
-                self.word().to_owned()
+                self.next_word().to_owned()
             } else {
-                self.text()?
+                self.parse_string()?
             };
             self.take("]").then_some(key)?
         };
         // Lua has no names with dashes, so Kong takes underscores for them.
-        let key = match place {
-            Place::Headers => key.to_ascii_lowercase().replace('_', "-"),
-            Place::Parameters | Place::Captures | Place::Claims => key,
+        let key = match namespace {
+            Namespace::Headers => key.to_ascii_lowercase().replace('_', "-"),
+            Namespace::Parameters | Namespace::Captures | Namespace::Claims => key,
         };
-        self.has_claims |= *place == Place::Claims;
-        (!key.is_empty()).then_some(Expression::Of(*place, key))
+        self.has_claims |= *namespace == Namespace::Claims;
+        (!key.is_empty()).then_some(Expression::Variable(*namespace, key))
     }
 
     /// A function of the text `of`, after its colon.
-    fn method(&mut self, of: Expression) -> Option<Expression> {
-        let name = self.word();
+    fn parse_method(&mut self, operand: Expression) -> Option<Expression> {
+        let name = self.next_word();
         self.take("(").then_some(())?;
-        let of = Box::new(of);
+        let operand = Box::new(operand);
         let called = match name {
-            "lower" => Expression::Lower(of),
-            "upper" => Expression::Upper(of),
+            "lower" => Expression::Lower(operand),
+            "upper" => Expression::Upper(operand),
             "sub" => {
-                let first = self.number()?;
-                let last = if self.take(",") { self.number()? } else { -1 };
-                Expression::Slice(of, first, last)
+                let first = self.parse_number()?;
+                let last = if self.take(",") { self.parse_number()? } else { -1 };
+                Expression::Slice(operand, first, last)
             }
             _ => return None,
         };
         self.take(")").then_some(called)
     }
 
-    fn number(&mut self) -> Option<i32> {
+    fn parse_number(&mut self) -> Option<i32> {
         let sign = if self.take("-") { -1 } else { 1 };
-        Some(sign * self.word().parse::<i32>().ok().filter(|number| *number >= 0)?)
+        Some(sign * self.next_word().parse::<i32>().ok().filter(|number| *number >= 0)?)
     }
 
     fn take(&mut self, token: &str) -> bool {
@@ -365,14 +365,14 @@ impl<'t> Reader<'t> {
 
     fn take_word(&mut self, word: &str) -> bool {
         let before = self.rest;
-        let is_it = self.word() == word;
-        if !is_it {
+        let is_match = self.next_word() == word;
+        if !is_match {
             self.rest = before;
         }
-        is_it
+        is_match
     }
 
-    fn word(&mut self) -> &'t str {
+    fn next_word(&mut self) -> &'t str {
         let text = self.rest.trim_start();
         let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let (word, rest) = text.split_at(text.find(|c| !is_part(c)).unwrap_or(text.len()));
@@ -381,24 +381,24 @@ impl<'t> Reader<'t> {
     }
 
     /// A text in quotes of either kind. A backslash stands before a quote or another, and before nothing else.
-    fn text(&mut self) -> Option<String> {
+    fn parse_string(&mut self) -> Option<String> {
         let text = self.rest.trim_start();
         let quote = text.chars().next().filter(|c| matches!(c, '\'' | '"'))?;
-        let mut signs = text.char_indices().skip(1);
+        let mut chars = text.char_indices().skip(1);
         let mut value = String::new();
-        while let Some((at, sign)) = signs.next() {
-            match sign {
-                _ if sign == quote => {
+        while let Some((at, character)) = chars.next() {
+            match character {
+                _ if character == quote => {
                     self.rest = text.get(at + 1..)?;
                     return Some(value);
                 }
                 '\\' => value.push(
-                    signs
+                    chars
                         .next()
-                        .map(|(_, sign)| sign)
-                        .filter(|sign| "\\'\"".contains(*sign))?,
+                        .map(|(_, character)| character)
+                        .filter(|character| "\\'\"".contains(*character))?,
                 ),
-                _ => value.push(sign),
+                _ => value.push(character),
             }
         }
         None
@@ -411,7 +411,7 @@ mod tests {
 
     struct Request;
 
-    impl Circumstances for Request {
+    impl TemplateContext for Request {
         fn header(&self, name: &str) -> Option<Cow<'_, [u8]>> {
             let value = match name {
                 "authorization" => "Bearer sb_1",
@@ -434,7 +434,7 @@ mod tests {
         }
     }
 
-    fn worked_out(text: &str) -> Option<String> {
+    fn evaluated(text: &str) -> Option<String> {
         let template = Template::parse(text).expect("its words are known")?;
         Some(String::from_utf8(template.work_out(&Request)).expect("all of it is text"))
     }
@@ -466,17 +466,17 @@ mod tests {
             ("$(not headers.absent and 'none')", "none"),
             ("$(claims.sub)$(claims['realm/x'])", "u1"),
         ] {
-            assert_eq!(worked_out(text).as_deref(), Some(expected), "{text}");
+            assert_eq!(evaluated(text).as_deref(), Some(expected), "{text}");
         }
     }
 
     #[test]
     fn texts_without_such_parts_stay_as_they_are() {
         for text in ["", "plain", "$5", "$(date)", "a$(", "$(os.time())"] {
-            assert_eq!(worked_out(text), None, "{text}");
+            assert_eq!(evaluated(text), None, "{text}");
         }
         assert_eq!(
-            worked_out("$(date) $(headers.x_api_key)").as_deref(),
+            evaluated("$(date) $(headers.x_api_key)").as_deref(),
             Some("$(date) k1")
         );
     }

@@ -25,7 +25,7 @@ pub struct UserAgents {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentPattern {
     text: String,
-    whole: Pattern,
+    pattern: Pattern,
 }
 
 impl AgentPattern {
@@ -38,7 +38,7 @@ impl AgentPattern {
         Pattern::try_new(text)?;
         Ok(Self {
             text: text.to_owned(),
-            whole: Pattern::try_new(&format!(".*(?:{text}).*"))?,
+            pattern: Pattern::try_new(&format!(".*(?:{text}).*"))?,
         })
     }
 }
@@ -49,7 +49,7 @@ impl UserAgents {
     pub fn admits(&self, agent: &[u8]) -> bool {
         let agent = agent.trim_ascii();
         let agent = agent.get(..AGENT_BYTES_MAX).unwrap_or(agent);
-        let matches = |patterns: &[AgentPattern]| patterns.iter().any(|pattern| pattern.whole.matches(agent));
+        let matches = |patterns: &[AgentPattern]| patterns.iter().any(|pattern| pattern.pattern.matches(agent));
         matches(&self.allow) || !(matches(&self.deny) || (self.deny_robots && ROBOTS.is_match(agent)))
     }
 
@@ -66,10 +66,10 @@ impl UserAgents {
 }
 
 /// Words in the names of robots that say what they are, before a version or in the name itself.
-const KINDS: &str = r"(?:bot|crawler|indexer|archiver|scraper)[/ ]v?[0-9]|spider|scrape|crawl";
+const ROBOT_KEYWORDS: &str = r"(?:bot|crawler|indexer|archiver|scraper)[/ ]v?[0-9]|spider|scrape|crawl";
 
 /// Robots whose names do not say so.
-const NAMES: [&str; 64] = [
+const ROBOT_NAMES: [&str; 64] = [
     "AdsBot-Google",
     "AppEngine-Google",
     "Ask Jeeves",
@@ -137,7 +137,7 @@ const NAMES: [&str; 64] = [
 ];
 
 /// HTTP libraries and clients of object stores.
-const LIBRARIES: [&str; 17] = [
+const LIBRARY_NAMES: [&str; 17] = [
     "Apache-HttpClient",
     "Google-HTTP-Java-Client",
     "Go-http-client",
@@ -158,7 +158,7 @@ const LIBRARIES: [&str; 17] = [
 ];
 
 static ROBOTS: LazyLock<Regex> = LazyLock::new(|| {
-    let all = [KINDS].into_iter().chain(NAMES).chain(LIBRARIES);
+    let all = [ROBOT_KEYWORDS].into_iter().chain(ROBOT_NAMES).chain(LIBRARY_NAMES);
     let pattern = all.collect::<Vec<_>>().join("|");
     let built = RegexBuilder::new(&pattern)
         .unicode(false)

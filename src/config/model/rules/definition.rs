@@ -7,33 +7,33 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use weir_rules::{Hits, KeyPart, Period, Rule, TokenCost, Who};
+use weir_rules::{Hits, KeyPart, Period, Rule, TokenCost, Selector};
 
-use super::selector::Selector;
+use super::selector::RuleSelector;
 
 /// A rule or a tier. It dereferences to the released [`Rule`], which cannot gain fields, and which the limiter enforces.
 ///
-/// The four lists hide the fields of [`Rule`] with the same names, which have only the entries that [`Who`] can express.
+/// The four lists hide the fields of [`Rule`] with the same names, which have only the entries that [`Selector`] can express.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleDefinition {
     /// The settings that the released type has.
     pub rule: Rule,
     /// `for`. An empty list selects all requests.
-    pub only: Vec<Selector>,
+    pub only: Vec<RuleSelector>,
     /// The `for` of a tier's rule.
-    pub within: Vec<Selector>,
+    pub within: Vec<RuleSelector>,
     /// `exempt`.
-    pub exempt: Vec<Selector>,
+    pub exempt: Vec<RuleSelector>,
     /// `deny`.
-    pub deny: Vec<Selector>,
+    pub deny: Vec<RuleSelector>,
     /// `hits.by_route`.
     pub hits_by_route: BTreeMap<String, Hits>,
     /// `hits.usage` and `hits.prices`.
     pub usage: Option<Arc<TokenCost>>,
     /// `hits.hold`.
-    pub holds: bool,
+    pub holds_hits: bool,
     /// `report`.
-    pub reports: bool,
+    pub reports_usage: bool,
     /// `report: PERIOD`.
     pub report_period: Option<Period>,
     /// `counters: shared`.
@@ -43,7 +43,7 @@ pub struct RuleDefinition {
 /// Newer settings get their defaults.
 impl From<Rule> for RuleDefinition {
     fn from(rule: Rule) -> Self {
-        let list = |named: &[Who]| named.iter().cloned().map(Selector::Who).collect();
+        let list = |selectors: &[Selector]| selectors.iter().cloned().map(RuleSelector::Basic).collect();
         Self {
             only: list(&rule.only),
             within: list(&rule.within),
@@ -51,8 +51,8 @@ impl From<Rule> for RuleDefinition {
             deny: list(&rule.deny),
             hits_by_route: BTreeMap::new(),
             usage: None,
-            holds: true,
-            reports: false,
+            holds_hits: true,
+            reports_usage: false,
             report_period: None,
             shares_counters: false,
             rule,
@@ -76,7 +76,7 @@ impl DerefMut for RuleDefinition {
 
 impl RuleDefinition {
     /// Returns the entries of all its lists.
-    pub fn selectors(&self) -> impl Iterator<Item = &Selector> {
+    pub fn selectors(&self) -> impl Iterator<Item = &RuleSelector> {
         [&self.only, &self.within, &self.exempt, &self.deny]
             .into_iter()
             .flatten()
@@ -86,7 +86,7 @@ impl RuleDefinition {
     #[must_use]
     pub fn reads_model(&self) -> bool {
         self.count_by.key_parts().contains(&KeyPart::Model)
-            || self.selectors().any(|it| matches!(it, Selector::Model(_)))
+            || self.selectors().any(|it| matches!(it, RuleSelector::Model(_)))
     }
 
     /// Returns whether its hits are millionths of a dollar.
@@ -96,7 +96,7 @@ impl RuleDefinition {
     }
 
     /// Returns the lists that it has in a file, with their keys. A tier inherits all but `for`.
-    pub(crate) fn written_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<Selector>)> {
+    pub(crate) fn declared_lists(&self) -> impl Iterator<Item = (&'static str, &Vec<RuleSelector>)> {
         let lists = [
             ("for", &self.only),
             ("exempt", &self.exempt),

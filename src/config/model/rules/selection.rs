@@ -7,10 +7,10 @@ use std::collections::HashSet;
 use std::net::IpAddr;
 
 use weir_auth::Consumer;
-use weir_rules::{CountBy, Missing, RuleScope, Who, family_name};
+use weir_rules::{CountBy, MissingPolicy, RuleScope, Selector, family_name};
 
 use super::definition::RuleDefinition;
-use super::selector::Selector;
+use super::selector::RuleSelector;
 use crate::Config;
 
 /// The result of the lists of one rule for a request.
@@ -32,7 +32,7 @@ impl RuleMatch {
     /// Evaluates the lists with `has`, which returns `None` if that depends on an unknown fact. An unknown fact neither denies nor
     /// exempts.
     #[inline]
-    pub fn of<L>(only: impl Iterator<Item = L>, exempt: L, deny: L, has: impl Fn(L) -> Option<bool>) -> Self {
+    pub fn evaluate<L>(only: impl Iterator<Item = L>, exempt: L, deny: L, has: impl Fn(L) -> Option<bool>) -> Self {
         let mut is_certain = true;
         for list in only {
             match has(list) {
@@ -53,7 +53,7 @@ impl RuleMatch {
 }
 
 /// A rule in the form that a caller of [`select`] has it in.
-pub trait Candidate {
+pub trait SelectableRule {
     /// Returns whether it rejects no request.
     fn is_shadow(&self) -> bool;
     /// Returns whether at most one of this rule and the `next` one counts a request.
@@ -62,7 +62,7 @@ pub trait Candidate {
 
 /// The handling of a request that lacks the key of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lacking {
+pub enum OnMissingKey {
     /// `missing: skip`.
     Skip,
     /// `missing: deny`.
@@ -71,11 +71,11 @@ pub enum Lacking {
 
 /// The reason why a request is rejected regardless of its usage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Barred {
+pub enum DenyReason {
     /// A denylist selects it.
-    Listed,
+    Denylist,
     /// It lacks the key of a rule.
-    Unidentified,
+    MissingKey,
 }
 
 /// Calls `count` for each of `rules` that counts the request, or may, with its `key`. A shadow rule that would reject it gets no key.
@@ -84,22 +84,22 @@ pub enum Barred {
 /// # Errors
 /// The reason for a rejection, with the rule unless it is `limits.deny`.
 #[inline]
-pub fn select<'r, R: Candidate, K>(
+pub fn select<'r, R: SelectableRule, K>(
     everywhere: RuleMatch,
     rules: &'r [R],
     matches: impl Fn(&R) -> RuleMatch,
-    key: impl Fn(&R) -> Result<K, Lacking>,
+    key: impl Fn(&R) -> Result<K, OnMissingKey>,
     mut count: impl FnMut(&'r R, Option<K>),
-) -> Result<(), (Barred, Option<&'r R>)> {
+) -> Result<(), (DenyReason, Option<&'r R>)> {
     // A denylist takes precedence over an exemption.
     let check_denylists = |rules: &'r [R]| {
         let denies = |rule: &&R| !rule.is_shadow() && matches(rule) == RuleMatch::Denied;
         let denying = rules.iter().find(denies);
-        denying.map_or(Ok(()), |rule| Err((Barred::Listed, Some(rule))))
+        denying.map_or(Ok(()), |rule| Err((DenyReason::Denylist, Some(rule))))
     };
     match everywhere {
         RuleMatch::Exempt => return check_denylists(rules),
-        RuleMatch::Denied => return Err((Barred::Listed, None)),
+        RuleMatch::Denied => return Err((DenyReason::Denylist, None)),
         _ => {}
     }
     for set in rules.chunk_by(R::excludes) {
@@ -111,15 +111,15 @@ pub fn select<'r, R: Candidate, K>(
                     check_denylists(&set[at + 1..])?;
                     break;
                 }
-                RuleMatch::Denied => Err(Barred::Listed),
+                RuleMatch::Denied => Err(DenyReason::Denylist),
                 RuleMatch::Applies | RuleMatch::Possible => match key(rule) {
                     Ok(key) => Ok(key),
-                    Err(Lacking::Deny) if found == RuleMatch::Applies => Err(Barred::Unidentified),
+                    Err(OnMissingKey::Deny) if found == RuleMatch::Applies => Err(DenyReason::MissingKey),
                     Err(_) => continue,
                 },
             };
             match counted {
-                Err(barred) if !rule.is_shadow() => return Err((barred, Some(rule))),
+                Err(reason) if !rule.is_shadow() => return Err((reason, Some(rule))),
                 counted => count(rule, counted.ok()),
             }
             if found != RuleMatch::Possible {
@@ -130,7 +130,7 @@ pub fn select<'r, R: Candidate, K>(
     Ok(())
 }
 
-impl Candidate for &RuleDefinition {
+impl SelectableRule for &RuleDefinition {
     fn is_shadow(&self) -> bool {
         self.options.shadow
     }
@@ -142,32 +142,32 @@ impl Candidate for &RuleDefinition {
 
 /// The known facts about a client.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Facts<'f> {
+pub struct KnownClient<'f> {
     /// Its address.
     pub address: Option<IpAddr>,
     /// Its consumer.
     pub consumer: Option<&'f Consumer>,
 }
 
-impl Facts<'_> {
+impl KnownClient<'_> {
     /// Returns whether `selector` selects the client; `None` if that depends on an unknown fact.
     #[must_use]
-    pub fn matches(&self, selector: &Selector) -> Option<bool> {
-        match selector.who()? {
-            who @ (Who::Network(_) | Who::Private) => {
+    pub fn matches(&self, selector: &RuleSelector) -> Option<bool> {
+        match selector.as_basic()? {
+            who @ (Selector::Network(_) | Selector::Private) => {
                 let address = self.address?.to_canonical();
                 Some(who.networks().any(|network| network.contains(&address)))
             }
-            Who::Consumer(name) => Some(self.consumer?.name == *name),
-            Who::Group(name) => Some(self.consumer?.groups.contains(name)),
-            Who::Header(..) | Who::Path(_) => None,
+            Selector::Consumer(name) => Some(self.consumer?.name == *name),
+            Selector::Group(name) => Some(self.consumer?.groups.contains(name)),
+            Selector::Header(..) | Selector::Path(_) => None,
         }
     }
 }
 
 /// The result of [`Config::select`].
 #[derive(Debug, Default)]
-pub struct Selected<'c> {
+pub struct RuleSelection<'c> {
     /// The tiers, or the rule, that can count the client, by precedence and regardless of denylists. The last one applies if the
     /// unknown facts select no other. Empty if the client is exempt or not selected.
     pub tiers: Vec<&'c RuleDefinition>,
@@ -176,10 +176,10 @@ pub struct Selected<'c> {
 }
 
 impl Config {
-    /// Returns how the rule called `family`, with its tiers, treats a client. `has` evaluates one selector, like [`Facts::matches`].
+    /// Returns how the rule called `family`, with its tiers, treats a client. `has` evaluates one selector, like [`KnownClient::matches`].
     #[must_use]
-    pub fn select(&self, family: &str, has: impl Fn(&Selector) -> Option<bool>) -> Selected<'_> {
-        let any = |list: &[Selector]| {
+    pub fn select(&self, family: &str, has: impl Fn(&RuleSelector) -> Option<bool>) -> RuleSelection<'_> {
+        let any = |list: &[RuleSelector]| {
             let mut results = list.iter().map(&has);
             let is_known = results.try_fold(true, |is_known, found| match found {
                 Some(true) => None,
@@ -189,41 +189,41 @@ impl Config {
         };
         let own = self.rule(family);
         let is_own = |rule: &RuleDefinition| family_name(rule) == family;
-        let rivals = self.limits.rules.iter();
-        let rivals: Vec<_> = rivals
+        let alternatives = self.limits.rules.iter();
+        let alternatives: Vec<_> = alternatives
             .filter(|it| own.is_some_and(|own| own.set() == it.set()))
             .collect();
-        let matches = |rule: &RuleDefinition, deny: &[Selector]| {
+        let matches = |rule: &RuleDefinition, deny: &[RuleSelector]| {
             let only = [&*rule.only, &*rule.within]
                 .into_iter()
                 .filter(|list| !list.is_empty());
-            match RuleMatch::of(only, &*rule.exempt, deny, any) {
-                found if is_own(rule) || own.is_some_and(|own| sees_all_of(rule, own)) => found,
+            match RuleMatch::evaluate(only, &*rule.exempt, deny, any) {
+                found if is_own(rule) || own.is_some_and(|own| covers_scope_of(rule, own)) => found,
                 _ => RuleMatch::Unselected,
             }
         };
-        let is_listed = |named: &[Who]| {
+        let is_listed = |named: &[Selector]| {
             named
                 .iter()
-                .any(|who| has(&Selector::Who(who.clone())) == Some(true))
+                .any(|who| has(&RuleSelector::Basic(who.clone())) == Some(true))
         };
-        let everywhere = |deny: &[Who]| {
-            RuleMatch::of([].into_iter(), &*self.limits.exempt, deny, |named| {
+        let everywhere = |deny: &[Selector]| {
+            RuleMatch::evaluate([].into_iter(), &*self.limits.exempt, deny, |named| {
                 Some(is_listed(named))
             })
         };
         let (key, mut tiers) = (|_: &&RuleDefinition| Ok(()), Vec::new());
         let _ = select(
             everywhere(&[]),
-            &rivals,
+            &alternatives,
             |rule| matches(rule, &[]),
             key,
             |rule, _| tiers.push(*rule),
         );
         tiers.retain(|rule| is_own(rule));
         let lists = everywhere(&self.limits.deny);
-        let rejection = select(lists, &rivals, |rule| matches(rule, &rule.deny), key, |_, _| {}).err();
-        Selected {
+        let rejection = select(lists, &alternatives, |rule| matches(rule, &rule.deny), key, |_, _| {}).err();
+        RuleSelection {
             tiers,
             rejected_by: rejection.map(|(_, rule)| rule.copied().map_or("limits.deny", |it| family_name(it))),
         }
@@ -231,7 +231,7 @@ impl Config {
 }
 
 /// Returns whether only its selectors can keep `earlier` from a request of `later`.
-pub(crate) fn sees_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
+pub(crate) fn covers_scope_of(earlier: &RuleDefinition, later: &RuleDefinition) -> bool {
     let in_scope = match (&earlier.scope, &later.scope) {
         (RuleScope::Everything, _) => true,
         (RuleScope::Routes(all), RuleScope::Routes(some)) => {
@@ -240,7 +240,7 @@ pub(crate) fn sees_all_of(earlier: &RuleDefinition, later: &RuleDefinition) -> b
         }
         (earlier, later) => earlier == later,
     };
-    let may_pass = (earlier.missing == Missing::Skip && earlier.count_by.may_be_missing())
+    let may_pass = (earlier.missing == MissingPolicy::Skip && earlier.count_by.may_be_missing())
         || earlier.count_by.parts().contains(&CountBy::Upstream);
     in_scope && !may_pass
 }
@@ -280,7 +280,7 @@ mod tests {
                     first == Some(own) && !has(&lists[3 * own + 1])
                 };
                 let is_possible = (0..16).any(|request| (request ^ facts) & known == 0 && counts(request));
-                let has = |it: &Selector| (known & bit(&it.to_string()) != 0).then(|| facts & bit(&it.to_string()) != 0);
+                let has = |it: &RuleSelector| (known & bit(&it.to_string()) != 0).then(|| facts & bit(&it.to_string()) != 0);
                 let is_selected = !config.select(&own.to_string(), has).tiers.is_empty();
                 prop_assert!(is_selected || !is_possible);
                 let whole = config.select(&own.to_string(), |it| Some(facts & bit(&it.to_string()) != 0));

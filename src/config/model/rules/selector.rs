@@ -3,15 +3,15 @@
 use std::fmt;
 use std::str::FromStr;
 
-use weir_rules::{RuleError, Who, is_model_match};
+use weir_rules::{RuleError, Selector, is_model_match};
 
-use crate::model::routes::llm::model_pattern;
+use crate::model::routes::llm::check_model_pattern;
 
 /// Selects requests by one fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Selector {
+pub enum RuleSelector {
     /// An address, consumer, group, header or path.
-    Who(Who),
+    Basic(Selector),
     /// The JWT has this value in the claim `name`, or in the list that the claim holds.
     Claim {
         /// Dots select nested claims.
@@ -25,20 +25,20 @@ pub enum Selector {
     Model(String),
 }
 
-impl Selector {
+impl RuleSelector {
     /// Returns its released form, if it has one.
     #[must_use]
-    pub fn who(&self) -> Option<&Who> {
+    pub fn as_basic(&self) -> Option<&Selector> {
         match self {
-            Self::Who(who) => Some(who),
+            Self::Basic(basic) => Some(basic),
             _ => None,
         }
     }
 
     /// Returns whether it has no released form.
     #[must_use]
-    pub fn is_newer(&self) -> bool {
-        self.who().is_none()
+    pub fn is_extended(&self) -> bool {
+        self.as_basic().is_none()
     }
 
     /// Returns whether it selects every request that `other` selects.
@@ -47,12 +47,12 @@ impl Selector {
         if let (Self::Model(own), Self::Model(other)) = (self, other) {
             return is_model_match(own, other);
         }
-        let named = self.who().zip(other.who());
+        let named = self.as_basic().zip(other.as_basic());
         named.map_or_else(|| self == other, |(own, other)| own.covers(other))
     }
 }
 
-impl FromStr for Selector {
+impl FromStr for RuleSelector {
     type Err = RuleError;
 
     fn from_str(text: &str) -> Result<Self, RuleError> {
@@ -67,19 +67,19 @@ impl FromStr for Selector {
             },
             Some(("client_cert", "")) => Err(invalid("client_cert:NAME")),
             Some(("client_cert", name)) => Ok(Self::ClientCert(name.to_owned())),
-            Some(("model", name)) => match model_pattern(name) {
+            Some(("model", name)) => match check_model_pattern(name) {
                 Ok(()) => Ok(Self::Model(name.to_ascii_lowercase())),
                 Err(_) => Err(invalid("model:NAME` or `model:PREFIX*")),
             },
-            _ => text.parse().map(Self::Who),
+            _ => text.parse().map(Self::Basic),
         }
     }
 }
 
-impl fmt::Display for Selector {
+impl fmt::Display for RuleSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Who(who) => write!(f, "{who}"),
+            Self::Basic(basic) => write!(f, "{basic}"),
             Self::Claim { name, value } => write!(f, "claim:{name}={value}"),
             Self::ClientCert(name) => write!(f, "client_cert:{name}"),
             Self::Model(name) => write!(f, "model:{name}"),

@@ -39,37 +39,37 @@ pub enum HashBy {
 }
 
 /// Most that [`HashBy::FirstOf`] tries.
-const TRIES_MAX: usize = 4;
+const HASH_KEYS_MAX: usize = 4;
 
 /// The text names no way to choose an endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid load balancing algorithm")]
-pub struct NoBalance;
+pub struct InvalidBalance;
 
 impl FromStr for Balance {
-    type Err = NoBalance;
+    type Err = InvalidBalance;
 
-    fn from_str(text: &str) -> Result<Self, NoBalance> {
+    fn from_str(text: &str) -> Result<Self, InvalidBalance> {
         match text {
             "round_robin" => return Ok(Self::RoundRobin),
             "least_request" => return Ok(Self::LeastRequest),
             _ => {}
         }
-        let keys = text.strip_prefix("hash:").ok_or(NoBalance)?;
+        let keys = text.strip_prefix("hash:").ok_or(InvalidBalance)?;
         let mut keys: Vec<HashBy> = keys.split('/').map(str::parse).collect::<Result<_, _>>()?;
         match keys.len() {
             1 => Ok(Self::Hash(keys.remove(0))),
-            2..=TRIES_MAX => Ok(Self::Hash(HashBy::FirstOf(keys))),
-            _ => Err(NoBalance),
+            2..=HASH_KEYS_MAX => Ok(Self::Hash(HashBy::FirstOf(keys))),
+            _ => Err(InvalidBalance),
         }
     }
 }
 
 impl FromStr for HashBy {
-    type Err = NoBalance;
+    type Err = InvalidBalance;
 
     /// Reads one key, as it stands behind `hash:`.
-    fn from_str(text: &str) -> Result<Self, NoBalance> {
+    fn from_str(text: &str) -> Result<Self, InvalidBalance> {
         let is_token = |name: &&str| {
             let allowed = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
             (1..=64).contains(&name.len()) && name.bytes().all(allowed)
@@ -80,15 +80,15 @@ impl FromStr for HashBy {
             "consumer" => return Ok(Self::Consumer),
             _ => {}
         }
-        let (kind, name) = text.split_once(':').ok_or(NoBalance)?;
-        let name = Some(name).filter(is_token).ok_or(NoBalance)?;
+        let (kind, name) = text.split_once(':').ok_or(InvalidBalance)?;
+        let name = Some(name).filter(is_token).ok_or(InvalidBalance)?;
         match kind {
             "header" => HeaderName::from_bytes(name.as_bytes())
                 .map(Self::Header)
-                .map_err(|_| NoBalance),
+                .map_err(|_| InvalidBalance),
             "cookie" => Ok(Self::Cookie(name.to_owned())),
             "query" => Ok(Self::Query(name.to_owned())),
-            _ => Err(NoBalance),
+            _ => Err(InvalidBalance),
         }
     }
 }

@@ -70,13 +70,13 @@ pub struct Target {
 }
 
 impl Target {
-    pub(crate) const UNIX: &str = "unix:";
+    pub(crate) const UNIX_PREFIX: &str = "unix:";
 
     /// Returns the path of a `unix:` target.
     #[doc(hidden)]
     #[must_use]
     pub fn unix_path(&self) -> Option<&str> {
-        self.service.as_deref()?.strip_prefix(Self::UNIX)
+        self.service.as_deref()?.strip_prefix(Self::UNIX_PREFIX)
     }
 }
 

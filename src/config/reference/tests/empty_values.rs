@@ -4,12 +4,12 @@
 
 use serde_json::{Value, json};
 
-use super::{complaints, every_section, keys, put};
+use super::{errors_at, every_section, keys, put};
 use crate::Config;
 use crate::load::layer::Layer;
-use crate::model::surroundings::Surroundings;
-use crate::schema::setting::{Absent, Key};
-use crate::schema::values::Values;
+use crate::model::surroundings::HostInfo;
+use crate::schema::setting::{IfAbsent, Key};
+use crate::schema::values::ValueType;
 
 /// Lists and maps whose entries grant something. Without entries, they admit fewer requests, never more.
 const GRANTS: &[&str] = &[
@@ -95,9 +95,9 @@ const NAMESPACES: &str = "kubernetes.namespaces";
 fn empty_values(key: &Key) -> Vec<Value> {
     match key.values {
         // An empty section is the same as a section whose keys are all absent.
-        Values::Keys(_) => Vec::new(),
-        Values::List(_) | Values::ListOfKeys(_) => vec![Value::Null, json!(""), json!([]), json!([null])],
-        Values::ByName(_) => vec![Value::Null, json!(""), json!({})],
+        ValueType::Object(_) => Vec::new(),
+        ValueType::List(_) | ValueType::ObjectList(_) => vec![Value::Null, json!(""), json!([]), json!([null])],
+        ValueType::MapOf(_) => vec![Value::Null, json!(""), json!({})],
         _ => vec![Value::Null, json!("")],
     }
 }
@@ -107,10 +107,10 @@ fn is_listed(lists: &[&[&str]], path: &str) -> bool {
     listed.any(|one| path == *one || (one.ends_with('.') && path.starts_with(one)))
 }
 
-fn warns_at(document: &Value, place: &str) -> bool {
+fn warns_at(document: &Value, key_path: &str) -> bool {
     let layer = Layer::from_yaml("test", &document.to_string()).unwrap();
-    let config = Config::resolve(&layer, &Surroundings::default()).unwrap();
-    config.warnings(&layer).iter().any(|warning| warning.key == place)
+    let config = Config::resolve(&layer, &HostInfo::default()).unwrap();
+    config.warnings(&layer).iter().any(|warning| warning.key == key_path)
 }
 
 #[test]
@@ -124,8 +124,8 @@ fn no_empty_value_removes_a_restriction() {
             let is_explicit = value == json!([]) || value == json!({});
             let has_errors = || super::read(&document).is_err();
             // Other errors count only for lists of sections, whose empty items lack required keys.
-            let is_rejected = !complaints(&document, &place).is_empty()
-                || (matches!(key.values, Values::ListOfKeys(_)) && value == json!([null]) && has_errors());
+            let is_rejected = !errors_at(&document, &place).is_empty()
+                || (matches!(key.values, ValueType::ObjectList(_)) && value == json!([null]) && has_errors());
             rejected += usize::from(is_rejected);
             let is_safe = is_rejected
                 || (is_listed(&[GRANTS], &path) && (is_explicit || value.is_null()))
@@ -160,7 +160,7 @@ fn the_classification_names_existing_settings_and_no_allowlist() {
         );
     }
     for (path, key) in all.iter().filter(|(path, _)| is_listed(&[DENIALS], path)) {
-        assert!(matches!(key.absent, Absent::Means("none")), "{path}");
+        assert!(matches!(key.absent, IfAbsent::Described("none")), "{path}");
     }
 }
 

@@ -8,21 +8,21 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use weir_rules::{
-    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, Overflow, Significance, SyncMode,
-    WithoutShare,
+    FRAME_VERSION_NEWEST, HeaderSettings, IpPrefixes, NAME_BYTES_MAX, OverflowPolicy, SendThresholds, SyncMode,
+    NoSharePolicy,
 };
 
-use super::json_schema::{json_of, json_schema};
+use super::json_schema::{yaml_value, json_schema};
 use crate::Config;
 use crate::diagnostics::error::ConfigErrors;
-use crate::schema::forms::Form;
-use crate::schema::setting::{Absent, Key, Settings};
-use crate::schema::values::{Values, share};
+use crate::schema::forms::TextFormat;
+use crate::schema::setting::{IfAbsent, Key, Settings};
+use crate::schema::values::{ValueType, fraction};
 use crate::sections::root::ROOT;
 use crate::tests::examples;
 
 /// No key is like it, so that the readers answer with all that they know.
-const UNKNOWN: &str = "a-key-that-no-section-will-ever-have";
+const UNKNOWN_KEY: &str = "a-key-that-no-section-will-ever-have";
 
 /// A document as YAML 1.2 has it, where `off` is a text.
 fn yaml(text: &str) -> Value {
@@ -68,13 +68,13 @@ pub(super) fn join(path: &str, key: &str) -> String {
 /// Returns where it was written, as errors say it.
 pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
     let steps: Vec<_> = path.split('.').collect();
-    let mut place = String::new();
+    let mut location = String::new();
     let mut node = document;
     for (index, step) in steps.iter().enumerate() {
         let (name, is_list) = step
             .strip_suffix("[]")
             .map_or((*step, false), |name| (name, true));
-        place = join(&place, name);
+        location = join(&location, name);
         if !node.is_object() {
             *node = json!({});
         }
@@ -89,12 +89,12 @@ pub(super) fn put(document: &mut Value, path: &str, value: Value) -> String {
                 .rev()
                 .max_by_key(|at| depth(&elements[*at], rest))
                 .unwrap_or(0);
-            place = format!("{place}[{best}]");
+            location = format!("{location}[{best}]");
             node = &mut elements[best];
         }
     }
     *node = value;
-    place
+    location
 }
 
 /// How many of these steps exist below `node`; a text has fewer than none.
@@ -111,11 +111,11 @@ fn depth(node: &Value, steps: &[&str]) -> usize {
 }
 
 /// What the readers say of the key at `place`, or of what is in it.
-pub(super) fn complaints(document: &Value, place: &str) -> Vec<String> {
+pub(super) fn errors_at(document: &Value, location: &str) -> Vec<String> {
     let errors = read(document).err();
     let errors = errors.iter().flat_map(|errors| errors.as_slice());
     let concerned = errors.filter(|error| {
-        let below = error.key.strip_prefix(place);
+        let below = error.key.strip_prefix(location);
         below.is_some_and(|below| below.is_empty() || below.starts_with('['))
     });
     concerned
@@ -124,12 +124,12 @@ pub(super) fn complaints(document: &Value, place: &str) -> Vec<String> {
 }
 
 /// The keys that the readers know in the section at `path`: they name them beside one that they do not know.
-fn known_to_readers(path: &str) -> BTreeSet<String> {
+fn reader_keys(path: &str) -> BTreeSet<String> {
     let mut document = every_section();
-    let place = put(&mut document, &join(path, UNKNOWN), json!("x"));
-    let said = complaints(&document, &place).concat();
-    let (_, keys) = said.split_once("valid keys are ").unwrap_or_else(|| {
-        panic!("no reader opens `{path}`, which src/config/sections has as a section: {said:?}")
+    let location = put(&mut document, &join(path, UNKNOWN_KEY), json!("x"));
+    let errors = errors_at(&document, &location).concat();
+    let (_, keys) = errors.split_once("valid keys are ").unwrap_or_else(|| {
+        panic!("no reader opens `{path}`, which src/config/sections has as a section: {errors:?}")
     });
     keys.split(", ").map(str::to_owned).collect()
 }
@@ -138,7 +138,7 @@ fn known_to_readers(path: &str) -> BTreeSet<String> {
 fn the_reference_has_the_keys_that_the_readers_ask_for() {
     let mut differences = Vec::new();
     for (path, section) in sections() {
-        let read = known_to_readers(&path);
+        let read = reader_keys(&path);
         let described: BTreeSet<_> = section.all_keys().map(|key| key.name.to_owned()).collect();
         for key in read.difference(&described) {
             differences.push(format!(
@@ -172,9 +172,9 @@ pub(super) fn keys() -> impl Iterator<Item = (String, &'static Key)> {
 #[test]
 fn a_default_that_is_written_changes_nothing() {
     for (path, key) in keys() {
-        let Absent::Is(default) = key.absent else { continue };
+        let IfAbsent::Default(default) = key.absent else { continue };
         let (mut with, mut without) = (every_section(), every_section());
-        put(&mut with, &path, json_of(default));
+        put(&mut with, &path, yaml_value(default));
         // Written as `null`, a key is an error; a parent that was made on the way has to be in both.
         put(&mut without, &path, Value::Null);
         remove_nulls(&mut without);
@@ -192,7 +192,7 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
         let hidden = keys.flat_map(|key| match key.values {
             // Shown with each route.
             _ if key.name == "all_routes" => Vec::new(),
-            Values::Keys(below) => hidden(below, &join(path, key.name)),
+            ValueType::Object(below) => hidden(below, &join(path, key.name)),
             _ => vec![join(path, key.name)],
         });
         hidden.collect()
@@ -207,14 +207,14 @@ fn every_setting_that_stands_once_is_shown_in_the_configuration() {
 #[test]
 fn the_core_starts_from_the_same_defaults() {
     let config = read(&every_section()).unwrap();
-    assert_eq!(config.sync.significance, Significance::default());
+    assert_eq!(config.sync.significance, SendThresholds::default());
     assert_eq!(config.sync.mode, SyncMode::default());
     assert_eq!(config.sync.frame_version, FRAME_VERSION_NEWEST);
     assert_eq!(config.limits.headers, HeaderSettings::default());
-    assert_eq!(config.limits.overflow, Overflow::default());
+    assert_eq!(config.limits.overflow, OverflowPolicy::default());
     assert_eq!(config.limits.ip_prefixes, IpPrefixes::default());
     assert_eq!(config.limits.name_bytes, NAME_BYTES_MAX);
-    assert_eq!(config.bounded.when_without_share, WithoutShare::default());
+    assert_eq!(config.bounded.when_without_share, NoSharePolicy::default());
 }
 
 fn remove_nulls(value: &mut Value) {
@@ -231,82 +231,82 @@ fn remove_nulls(value: &mut Value) {
 /// Values to try: those that are right, those that are not, and those that only the readers know to be wrong.
 #[derive(Default)]
 struct Samples {
-    right: Vec<Value>,
-    wrong: Vec<Value>,
+    valid: Vec<Value>,
+    invalid: Vec<Value>,
     out_of_range: Vec<Value>,
 }
 
 impl Samples {
-    fn of(values: &Values) -> Self {
+    fn new(values: &ValueType) -> Self {
         let mut samples = Self::default();
         match values {
-            Values::Text(Form { fits, misfits, .. }) => {
-                samples.right = fits.iter().map(|text| json_of(text)).collect();
-                samples.wrong = misfits.iter().map(|text| Value::from(*text)).collect();
+            ValueType::Text(TextFormat { examples: fits, invalid: misfits, .. }) => {
+                samples.valid = fits.iter().map(|text| yaml_value(text)).collect();
+                samples.invalid = misfits.iter().map(|text| Value::from(*text)).collect();
             }
-            Values::Words(words) => {
-                samples.right = words.iter().map(|word| json_of(word)).collect();
+            ValueType::Enum(words) => {
+                samples.valid = words.iter().map(|word| yaml_value(word)).collect();
                 samples
-                    .right
+                    .valid
                     .extend(words.contains(&"off").then_some(json!(false)));
-                samples.right.extend(words.contains(&"on").then_some(json!(true)));
-                samples.wrong = vec![json!("no-such-word")];
+                samples.valid.extend(words.contains(&"on").then_some(json!(true)));
+                samples.invalid = vec![json!("no-such-word")];
             }
-            Values::Boolean => {
-                samples.right = vec![json!(true), json!(false)];
-                samples.wrong = vec![json!("maybe")];
+            ValueType::Boolean => {
+                samples.valid = vec![json!(true), json!(false)];
+                samples.invalid = vec![json!("maybe")];
             }
-            Values::Integer(low, high) => {
-                samples.right = vec![json!(low), json!(high)];
-                samples.wrong = vec![json!("x"), json!(1.5)];
-                let beside = [low.checked_sub(1), high.checked_add(1)];
+            ValueType::Integer(low, high) => {
+                samples.valid = vec![json!(low), json!(high)];
+                samples.invalid = vec![json!("x"), json!(1.5)];
+                let durations_outside = [low.checked_sub(1), high.checked_add(1)];
                 samples
-                    .wrong
-                    .extend(beside.into_iter().flatten().map(|number| json!(number)));
+                    .invalid
+                    .extend(durations_outside.into_iter().flatten().map(|number| json!(number)));
             }
-            Values::Bytes(low, high) => {
-                samples = Self::of(&Values::Integer(*low, *high));
-                samples.right.push(json!(format!("{high} B")));
-                samples.wrong.push(json!("1m"));
+            ValueType::Bytes(low, high) => {
+                samples = Self::new(&ValueType::Integer(*low, *high));
+                samples.valid.push(json!(format!("{high} B")));
+                samples.invalid.push(json!("1m"));
             }
-            Values::Share(low, high) => {
-                let (low, high) = (share(*low), share(*high));
-                samples.right = vec![json!(low), json!(high)];
-                samples.wrong = vec![json!(high + 0.001), json!(low - 0.001), json!("x")];
+            ValueType::Fraction(low, high) => {
+                let (low, high) = (fraction(*low), fraction(*high));
+                samples.valid = vec![json!(low), json!(high)];
+                samples.invalid = vec![json!(high + 0.001), json!(low - 0.001), json!("x")];
             }
-            Values::Duration(low, high) => {
-                samples.right = vec![json!(low), json!(high)];
-                samples.wrong = vec![json!("1"), json!("1 parsec")];
-                samples.out_of_range = beside(low, high);
+            ValueType::Duration(low, high) => {
+                samples.valid = vec![json!(low), json!(high)];
+                samples.invalid = vec![json!("1"), json!("1 parsec")];
+                samples.out_of_range = durations_outside(low, high);
             }
-            Values::Either(several) => {
-                let all: Vec<_> = several.iter().map(Self::of).collect();
-                samples.right = all.iter().flat_map(|one| one.right.clone()).collect();
+            ValueType::AnyOf(several) => {
+                let all: Vec<_> = several.iter().map(Self::new).collect();
+                samples.valid = all.iter().flat_map(|one| one.valid.clone()).collect();
                 // Some take any text, and all others refuse an empty one.
-                let refuses = |one: &Self| !one.wrong.is_empty();
-                samples.wrong.extend(all.iter().all(refuses).then(|| json!("")));
+                let validation_error = |one: &Self| !one.invalid.is_empty();
+                samples.invalid.extend(all.iter().all(validation_error).then(|| json!("")));
             }
-            Values::List(item) => {
-                let item = Self::of(item);
-                samples.right = item.right.iter().map(|value| json!([value])).collect();
-                samples.right.extend(item.right);
-                samples.wrong = item.wrong.iter().map(|value| json!([value])).collect();
-                samples.wrong.extend(item.wrong);
+            ValueType::List(item) => {
+                let item = Self::new(item);
+                samples.valid = item.valid.iter().map(|value| json!([value])).collect();
+                samples.valid.extend(item.valid);
+                samples.invalid = item.invalid.iter().map(|value| json!([value])).collect();
+                samples.invalid.extend(item.invalid);
             }
-            Values::Keys(_) | Values::ListOfKeys(_) | Values::ByName(_) => samples.wrong = vec![json!("x")],
-            Values::Anything => samples.right = vec![json!("x"), json!({ "x": 1 })],
+            ValueType::Object(_) | ValueType::ObjectList(_) | ValueType::MapOf(_) => samples.invalid = vec![json!("x")],
+            ValueType::Anything => samples.valid = vec![json!("x"), json!({ "x": 1 })],
         }
         samples
     }
 }
 
 /// Durations just outside of a range.
-fn beside(low: &str, high: &str) -> Vec<Value> {
+fn durations_outside(low: &str, high: &str) -> Vec<Value> {
     let parse = |text: &str| humantime::parse_duration(text).unwrap();
     let step = std::time::Duration::from_micros(1);
     let below = parse(low).checked_sub(step);
-    let beside = below.into_iter().chain([parse(high) + step]);
-    beside
+    let outside = below.into_iter().chain([parse(high) + step]);
+    outside
         .map(|duration| json!(humantime::format_duration(duration).to_string()))
         .collect()
 }
@@ -314,8 +314,8 @@ fn beside(low: &str, high: &str) -> Vec<Value> {
 #[test]
 fn different_values_of_a_setting_give_different_configurations() {
     let mut ignored = Vec::new();
-    for (path, key) in keys().filter(|(_, key)| !matches!(key.values, Values::Anything)) {
-        let mut values = Samples::of(&key.values).right;
+    for (path, key) in keys().filter(|(_, key)| !matches!(key.values, ValueType::Anything)) {
+        let mut values = Samples::new(&key.values).valid;
         // `off` and `false`, or a value and a list of it, are the same.
         let mut seen = BTreeSet::new();
         values.retain(|value| {
@@ -346,21 +346,21 @@ fn schema_and_readers_take_and_refuse_the_same_values() {
     let schema = Schema::new();
     let mut differences = Vec::new();
     for (path, key) in keys() {
-        let samples = Samples::of(&key.values);
+        let samples = Samples::new(&key.values);
         let mut judge = |value: &Value, by_readers: bool, by_schema: bool| {
             let mut document = every_section();
             let place = put(&mut document, &path, value.clone());
-            let complaints = complaints(&document, &place);
-            let refusal = schema.refuses(&document);
-            if complaints.is_empty() != by_readers {
-                differences.push(format!("`{path}: {value}`: the readers say {complaints:?}"));
+            let errors_at = errors_at(&document, &place);
+            let refusal = schema.validation_error(&document);
+            if errors_at.is_empty() != by_readers {
+                differences.push(format!("`{path}: {value}`: the readers say {errors_at:?}"));
             }
             if refusal.is_none() != by_schema {
                 differences.push(format!("`{path}: {value}`: the schema says {refusal:?}"));
             }
         };
-        samples.right.iter().for_each(|value| judge(value, true, true));
-        samples.wrong.iter().for_each(|value| judge(value, false, false));
+        samples.valid.iter().for_each(|value| judge(value, true, true));
+        samples.invalid.iter().for_each(|value| judge(value, false, false));
         samples
             .out_of_range
             .iter()
@@ -386,7 +386,7 @@ impl Schema {
     }
 
     /// Why it refuses `document`, if it does.
-    fn refuses(&self, document: &Value) -> Option<String> {
+    fn validation_error(&self, document: &Value) -> Option<String> {
         let result = self.schemas.validate(document, self.index);
         result.err().map(|error| format!("{error:#}"))
     }
@@ -397,7 +397,7 @@ fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
     let schema = Schema::new();
     for (name, text) in examples() {
         let document = yaml(&text);
-        assert_eq!(schema.refuses(&document), None, "{name}");
+        assert_eq!(schema.validation_error(&document), None, "{name}");
     }
     for slip in [
         "lisen: 127.0.0.1:80",
@@ -413,6 +413,6 @@ fn the_schema_takes_what_the_documentation_shows_and_refuses_slips() {
         "cluster: {key: secret}",
     ] {
         let document = yaml(slip);
-        assert!(schema.refuses(&document).is_some(), "{slip}");
+        assert!(schema.validation_error(&document).is_some(), "{slip}");
     }
 }

@@ -7,10 +7,10 @@ use crate::Config;
 use crate::diagnostics::error::{ConfigErrors, Origin};
 use crate::load::layer::Layer;
 use crate::load::secrets::SecretSources;
-use crate::model::surroundings::Surroundings;
-use crate::schema::forms::{Form, Hides};
+use crate::model::surroundings::HostInfo;
+use crate::schema::forms::{TextFormat, Redaction};
 use crate::schema::setting::{Key, Settings};
-use crate::schema::values::Values;
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 use crate::tests::load_with_secret;
 
@@ -18,85 +18,85 @@ use crate::tests::load_with_secret;
 const SECRET: &str = "hush!7Gv0-qL9z";
 
 /// A place for a text, and texts to write there.
-struct Place {
+struct SecretSetting {
     path: String,
-    form: &'static Form,
+    form: &'static TextFormat,
     /// What has to stand at the path for a text to be in its place.
-    around: fn(Value) -> Value,
+    wrap: fn(Value) -> Value,
     in_file: bool,
 }
 
 /// Every place for a text that hides something, in every section, however often it is used.
-fn places() -> Vec<Place> {
-    fn add(path: &str, section: &'static Settings, above: &[&str], places: &mut Vec<Place>) {
+fn secret_settings() -> Vec<SecretSetting> {
+    fn add(path: &str, section: &'static Settings, above: &[&str], all: &mut Vec<SecretSetting>) {
         if above.contains(&section.name) {
             return;
         }
         let above = [above, &[section.name]].concat();
         for key in section.all_keys() {
             let path = join(path, key.name);
-            texts(&path, key, key.values, |text| text, places);
+            collect_settings(&path, key, key.values, |text| text, all);
             for (infix, below) in key.values.sections() {
-                add(&format!("{path}{infix}"), below, &above, places);
+                add(&format!("{path}{infix}"), below, &above, all);
             }
         }
     }
-    let mut places = Vec::new();
-    add("", &ROOT, &[], &mut places);
-    places
+    let mut all = Vec::new();
+    add("", &ROOT, &[], &mut all);
+    all
 }
 
-fn texts(path: &str, key: &Key, values: Values, around: fn(Value) -> Value, places: &mut Vec<Place>) {
+fn collect_settings(path: &str, key: &Key, values: ValueType, wrap: fn(Value) -> Value, all: &mut Vec<SecretSetting>) {
     match values {
-        Values::Text(form) if !matches!(form.hides, Hides::Nothing) => places.push(Place {
+        ValueType::Text(form) if !matches!(form.redaction, Redaction::Never) => all.push(SecretSetting {
             path: path.to_owned(),
             form,
-            around,
+            wrap,
             in_file: key.in_file,
         }),
-        Values::Either(several) => several
+        ValueType::AnyOf(several) => several
             .iter()
-            .for_each(|one| texts(path, key, *one, around, places)),
-        Values::List(item) => texts(path, key, *item, around, places),
-        Values::ByName(item) => texts(path, key, *item, |text| json!({ "planted": text }), places),
+            .for_each(|one| collect_settings(path, key, *one, wrap, all)),
+        ValueType::List(item) => collect_settings(path, key, *item, wrap, all),
+        ValueType::MapOf(item) => collect_settings(path, key, *item, |text| json!({ "planted": text }), all),
         _ => {}
     }
 }
 
-impl Place {
-    fn plant(&self, text: &str) -> Result<(Config, Layer), ConfigErrors> {
+impl SecretSetting {
+    fn load_with(&self, text: &str) -> Result<(Config, Layer), ConfigErrors> {
         let mut document = every_section();
         let mut above = Layer::default();
         if self.in_file {
-            put(&mut document, &self.path, (self.around)(text.into()));
+            put(&mut document, &self.path, (self.wrap)(text.into()));
         } else {
             let path: Vec<_> = self.path.split('.').collect();
             above.set(&path, Origin::Variable("X".into()), text);
         }
         let layer = above.over(Layer::from_yaml("test", &document.to_string())?);
-        let config = Config::resolve(&layer, &Surroundings::default())?;
+        let config = Config::resolve(&layer, &HostInfo::default())?;
         Ok((config, layer))
     }
 
     /// What stands before a secret, as it should and with slips.
-    fn misspelt_beginnings(&self) -> Vec<String> {
-        let shown = self.form.fits.iter().map(|text| self.form.shown(text));
+    fn misspelled_prefixes(&self) -> Vec<String> {
+        let shown = self.form.examples.iter().map(|text| self.form.redact(text));
         let beginnings = shown.filter_map(|text| Some(text.strip_suffix("(redacted)")?.to_owned()));
-        let slips = |text: String| [text[1..].to_owned(), text.replace(['-', 'l'], " "), text];
-        beginnings.flat_map(slips).collect()
+        let typos = |text: String| [text[1..].to_owned(), text.replace(['-', 'l'], " "), text];
+        beginnings.flat_map(typos).collect()
     }
 
     /// Texts that are right here, each with what of it is secret.
     fn secrets(&self) -> Vec<(String, String)> {
         let fits = self
             .form
-            .fits
+            .examples
             .iter()
-            .filter(|text| self.form.shown(text) != **text);
+            .filter(|text| self.form.redact(text) != **text);
         let ends_so = fits
             .clone()
             .map(|text| (format!("{text}{SECRET}"), SECRET.to_owned()));
-        let alone = Some(SECRET).filter(|text| self.form.shown(text) != *text);
+        let alone = Some(SECRET).filter(|text| self.form.redact(text) != *text);
         let alone = alone.map(|text| (text.to_owned(), text.to_owned()));
         // Of a hash, its digits are.
         let digits = |text: &&str| {
@@ -106,13 +106,13 @@ impl Place {
             )
         };
         let all = ends_so.chain(alone).chain(fits.clone().map(digits));
-        all.filter(|(text, secret)| secret.len() >= SECRET.len() && self.plant(text).is_ok())
+        all.filter(|(text, secret)| secret.len() >= SECRET.len() && self.load_with(text).is_ok())
             .collect()
     }
 }
 
 /// `secret` as it is, and as encodings have it.
-fn forms_of(secret: &str) -> Vec<String> {
+fn encodings(secret: &str) -> Vec<String> {
     use base64::Engine as _;
     let hex: String = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
     let mut forms = vec![
@@ -130,36 +130,36 @@ fn forms_of(secret: &str) -> Vec<String> {
     forms
 }
 
-fn assert_hidden(secret: &str, shown: &str, whence: &str) {
-    for form in forms_of(secret) {
-        assert!(!shown.contains(&form), "{whence} shows `{form}`: {shown}");
+fn assert_hidden(secret: &str, shown: &str, source: &str) {
+    for form in encodings(secret) {
+        assert!(!shown.contains(&form), "{source} shows `{form}`: {shown}");
     }
 }
 
 #[test]
 fn a_secret_is_hidden_wherever_it_may_stand_and_is_said_to_be_there() {
-    let places = places();
-    assert!(places.len() > 40, "{}", places.len());
-    for place in places {
+    let secret_settings = secret_settings();
+    assert!(secret_settings.len() > 40, "{}", secret_settings.len());
+    for place in secret_settings {
         let secrets = place.secrets();
         assert!(!secrets.is_empty(), "no secret fits in `{}`", place.path);
         for (text, secret) in secrets {
-            let (config, layer) = place.plant(&text).unwrap();
+            let (config, layer) = place.load_with(&text).unwrap();
             let json = config.to_json().to_string();
-            let whence = format!("`{}`", place.path);
-            assert!(json.contains("(redacted)"), "{whence} is not in {json}");
-            assert_hidden(&secret, &json, &whence);
-            assert_hidden(&secret, &format!("{config:?}"), &whence);
-            assert_hidden(&secret, &format!("{layer:?}"), &whence);
+            let source = format!("`{}`", place.path);
+            assert!(json.contains("(redacted)"), "{source} is not in {json}");
+            assert_hidden(&secret, &json, &source);
+            assert_hidden(&secret, &format!("{config:?}"), &source);
+            assert_hidden(&secret, &format!("{layer:?}"), &source);
         }
     }
 }
 
-impl Place {
+impl SecretSetting {
     /// Loads a configuration with `text` in this place, where the variable `S` and the file `s` hold `secret`.
-    fn refer(&self, text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
+    fn load_with_reference(&self, text: &str, secret: Option<&[u8]>) -> Result<(Config, Layer), ConfigErrors> {
         let mut document = every_section();
-        put(&mut document, &self.path, (self.around)(text.into()));
+        put(&mut document, &self.path, (self.wrap)(text.into()));
         load_with_secret(&document.to_string(), secret)
     }
 
@@ -173,27 +173,27 @@ const REFERENCES: [&str; 3] = ["${S}", "${env:S}", "${file:s}"];
 
 #[test]
 fn every_secret_can_come_from_a_variable_or_a_file_and_stays_hidden() {
-    let places = places().into_iter();
-    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+    let secret_settings = secret_settings().into_iter();
+    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
         let (text, secret) = place.secrets().remove(0);
-        let (literal, _) = place.plant(text.trim_end()).unwrap();
+        let (literal, _) = place.load_with(text.trim_end()).unwrap();
         for reference in REFERENCES {
-            let whence = format!("`{}: {reference}`", place.path);
-            let loaded = place.refer(reference, Some(format!("{text}\n").as_bytes()));
-            let (config, layer) = loaded.unwrap_or_else(|errors| panic!("{whence}: {errors}"));
-            assert_eq!(config.written(), literal.written(), "{whence}");
-            assert_eq!(config.consumers, literal.consumers, "{whence}");
+            let source = format!("`{}: {reference}`", place.path);
+            let loaded = place.load_with_reference(reference, Some(format!("{text}\n").as_bytes()));
+            let (config, layer) = loaded.unwrap_or_else(|errors| panic!("{source}: {errors}"));
+            assert_eq!(config.to_unredacted_json(), literal.to_unredacted_json(), "{source}");
+            assert_eq!(config.consumers, literal.consumers, "{source}");
             let warnings = config.warnings(&layer);
             let shown = format!("{} {config:?} {layer:?} {warnings:?}", config.to_json());
-            assert_hidden(&secret, &shown, &whence);
+            assert_hidden(&secret, &shown, &source);
         }
     }
 }
 
 #[test]
 fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
-    let places = places().into_iter();
-    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+    let secret_settings = secret_settings().into_iter();
+    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
         let key = place.path.rsplit('.').next().unwrap();
         // In these, an unset `${S}` can be literal text.
         let is_forwarded = place.path.contains("request_headers") || place.path.contains("request_query");
@@ -203,7 +203,7 @@ fn a_missing_empty_or_unreadable_secret_is_an_error_at_its_setting() {
                 (Some(&b" \n"[..]), "is empty"),
                 (Some(b"\xff"), "UTF-8"),
             ] {
-                let errors = place.refer(reference, secret).err();
+                let errors = place.load_with_reference(reference, secret).err();
                 let errors = errors.unwrap_or_else(|| panic!("`{}` accepts {secret:?}", place.path));
                 let mut errors = errors.as_slice().iter();
                 let found = errors.any(|error| error.key.contains(key) && error.problem.contains(expected));
@@ -219,24 +219,24 @@ fn a_configuration_can_be_validated_without_its_secrets() {
         variable: &|_| None,
         file: &|_, _| Err(std::io::ErrorKind::NotFound.into()),
     };
-    let places = places().into_iter();
-    for place in places.filter(|place| place.in_file && !place.is_sent_to_clients()) {
+    let secret_settings = secret_settings().into_iter();
+    for place in secret_settings.filter(|place| place.in_file && !place.is_sent_to_clients()) {
         let mut document = every_section();
-        put(&mut document, &place.path, (place.around)("${env:S}".into()));
+        put(&mut document, &place.path, (place.wrap)("${env:S}".into()));
         let mut layer = Layer::from_yaml("test", &document.to_string()).unwrap();
         layer.expand_secrets(&["test"], sources, |_| true);
         assert!(layer.warnings[0].problem.contains("`S` is not set"));
-        Config::resolve(layer, &Surroundings::default()).unwrap_or_else(|errors| panic!("{errors}"));
+        Config::resolve(layer, &HostInfo::default()).unwrap_or_else(|errors| panic!("{errors}"));
     }
 }
 
 #[test]
 fn a_referenced_value_of_the_wrong_form_is_never_shown() {
-    for place in places().into_iter().filter(|place| place.in_file) {
+    for place in secret_settings().into_iter().filter(|place| place.in_file) {
         for value in [SECRET.to_owned(), format!("/{SECRET}"), format!("a\n{SECRET} é")] {
-            let shown = match place.refer("${S}", Some(value.as_bytes())) {
+            let shown = match place.load_with_reference("${S}", Some(value.as_bytes())) {
                 Ok((config, layer)) if place.is_sent_to_clients() => {
-                    format!("{} {:?}", config.written(), config.warnings(&layer))
+                    format!("{} {:?}", config.to_unredacted_json(), config.warnings(&layer))
                 }
                 Ok((config, layer)) => format!("{} {:?}", config.to_json(), config.warnings(&layer)),
                 Err(errors) => errors.to_string(),
@@ -249,16 +249,16 @@ fn a_referenced_value_of_the_wrong_form_is_never_shown() {
 #[test]
 fn no_error_repeats_a_secret_that_is_written_wrongly() {
     let mut refused = 0;
-    for place in places() {
+    for place in secret_settings() {
         let others = ["", "(", "[", "é", " ", "sha256:", "Bearer "].map(str::to_owned);
-        let beginnings = match place.form.hides {
-            Hides::Behind(_) => place.misspelt_beginnings(),
+        let beginnings = match place.form.redaction {
+            Redaction::AfterPrefix(_) => place.misspelled_prefixes(),
             _ => others.to_vec(),
         };
         for beginning in beginnings {
             for end in ["", "\n", ")", &"x".repeat(5000)] {
                 let text = format!("{beginning}{SECRET}{end}");
-                if let Err(errors) = place.plant(&text) {
+                if let Err(errors) = place.load_with(&text) {
                     refused += 1;
                     let said = format!("{errors} {errors:?}");
                     assert_hidden(SECRET, &said, &format!("`{}: {text:.99}`", place.path));

@@ -4,33 +4,33 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::load::arguments::variable_of;
-use crate::schema::setting::{Absent, Key};
-use crate::schema::values::Values;
+use crate::load::arguments::variable_name;
+use crate::schema::setting::{IfAbsent, Key};
+use crate::schema::values::ValueType;
 use crate::sections::root::ROOT;
 
 const FILE: &str = "docs/configuration.md";
-const BEGIN: &str = "<!-- keys: ";
-const END: &str = "<!-- end -->";
+const BEGIN_MARKER: &str = "<!-- keys: ";
+const END_MARKER: &str = "<!-- end -->";
 
 /// Set by `scripts/reference`.
-const WRITE: &str = "WEIR_WRITE_REFERENCE";
+const WRITE_VARIABLE: &str = "WEIR_WRITE_REFERENCE";
 
 /// Makes the tables of one document. A section that stands in several places is shown at the first.
 #[derive(Default)]
-struct Tables {
-    shown: HashSet<&'static str>,
+struct TableGenerator {
+    seen_sections: HashSet<&'static str>,
 }
 
-impl Tables {
+impl TableGenerator {
     /// `text` with its tables made anew.
-    fn renew(&mut self, text: &str) -> String {
+    fn regenerate(&mut self, text: &str) -> String {
         let mut renewed = String::new();
         let mut rest = text;
-        while let Some((before, after)) = rest.split_once(BEGIN) {
+        while let Some((before, after)) = rest.split_once(BEGIN_MARKER) {
             let (names, after) = after.split_once(" -->").expect("the mark of a table ends");
-            let (_, after) = after.split_once(END).expect("a table ends with a mark");
-            write!(renewed, "{before}{BEGIN}{names} -->\n{}{END}", self.table(names))
+            let (_, after) = after.split_once(END_MARKER).expect("a table ends with a mark");
+            write!(renewed, "{before}{BEGIN_MARKER}{names} -->\n{}{END_MARKER}", self.table(names))
                 .expect("a String takes it");
             rest = after;
         }
@@ -45,23 +45,23 @@ impl Tables {
             let key = ROOT.keys.iter().find(|key| key.name == name);
             let key = key.unwrap_or_else(|| panic!("{FILE} has a table of `{name}`, which is no key"));
             // What a whole section is for, the text around the table says.
-            if !matches!(key.values, Values::Keys(_) | Values::ListOfKeys(_)) {
+            if !matches!(key.values, ValueType::Object(_) | ValueType::ObjectList(_)) {
                 table.push_str(&row(name, key));
             }
-            self.below(name, key, &mut table);
+            self.append_children(name, key, &mut table);
         }
         table
     }
 
-    fn below(&mut self, path: &str, key: &Key, table: &mut String) {
+    fn append_children(&mut self, path: &str, key: &Key, table: &mut String) {
         for (infix, section) in key.values.sections() {
-            if !self.shown.insert(section.name) {
+            if !self.seen_sections.insert(section.name) {
                 continue;
             }
             let shared = section
                 .with
                 .iter()
-                .filter(|shared| self.shown.insert(shared.name));
+                .filter(|shared| self.seen_sections.insert(shared.name));
             let keys: Vec<_> = shared
                 .flat_map(|shared| shared.keys)
                 .chain(section.keys)
@@ -69,7 +69,7 @@ impl Tables {
             for key in keys {
                 let path = format!("{path}{infix}.{}", key.name);
                 table.push_str(&row(&path, key));
-                self.below(&path, key, table);
+                self.append_children(&path, key, table);
             }
         }
     }
@@ -83,22 +83,22 @@ fn row(path: &str, key: &Key) -> String {
     };
     let variable = key
         .flag
-        .map(|flag| format!("`{}`, `{}`", flag.name, variable_of(flag.name)));
-    if let Some(others) = variable.or(key.variable.map(|name| format!("`{name}`"))) {
+        .map(|flag| format!("`{}`, `{}`", flag.name, variable_name(flag.name)));
+    if let Some(others) = variable.or(key.env_var.map(|name| format!("`{name}`"))) {
         let line = if names.is_empty() { "" } else { "<br>" };
         write!(names, "{line}{others}").expect("a String takes it");
     }
     let default = match key.absent {
-        Absent::Wrong => "required".to_owned(),
-        Absent::Is(value) => format!("`{value}`"),
+        IfAbsent::Error => "required".to_owned(),
+        IfAbsent::Default(value) => format!("`{value}`"),
         // Its keys have defaults of their own.
-        Absent::Means("none") if matches!(key.values, Values::Keys(_)) => "–".to_owned(),
-        Absent::Means(words) => words.to_owned(),
+        IfAbsent::Described("none") if matches!(key.values, ValueType::Object(_)) => "–".to_owned(),
+        IfAbsent::Described(words) => words.to_owned(),
     };
     format!(
         "| {names} | {} | {default} | {} |\n",
-        key.values.in_words(),
-        key.meaning
+        key.values.describe(),
+        key.doc
     )
 }
 
@@ -106,20 +106,20 @@ fn row(path: &str, key: &Key) -> String {
 fn the_tables_of_the_documentation_are_up_to_date() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(FILE);
     let text = std::fs::read_to_string(&path).unwrap();
-    let renewed = Tables::default().renew(&text);
+    let renewed = TableGenerator::default().regenerate(&text);
     for key in ROOT.keys {
         let mut tables = renewed
-            .split(BEGIN)
+            .split(BEGIN_MARKER)
             .skip(1)
             .filter_map(|rest| rest.split_once(" -->"));
         assert!(
             tables.any(|(names, _)| names.split(' ').any(|name| name == key.name)),
-            "`{}` has no table in {FILE}: add `{BEGIN}{} -->` and `{END}` to the appropriate section",
+            "`{}` has no table in {FILE}: add `{BEGIN_MARKER}{} -->` and `{END_MARKER}` to the appropriate section",
             key.name,
             key.name
         );
     }
-    if std::env::var_os(WRITE).is_some() {
+    if std::env::var_os(WRITE_VARIABLE).is_some() {
         std::fs::write(&path, renewed).unwrap();
     } else {
         assert!(text == renewed, "{FILE} is out of date: run scripts/reference");

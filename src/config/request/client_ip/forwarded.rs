@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 /// What one hop said of the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Element<'h> {
+pub struct ForwardedHop<'h> {
     /// The address that it came from: `for`.
     pub client: IpAddr,
     /// The protocol that it came by: `proto`.
@@ -18,11 +18,11 @@ pub struct Element<'h> {
 
 /// The elements of one line, the nearest hop's first; `None` for one that names no address: hidden (`unknown`, `_id`),
 /// malformed or without `for`.
-pub fn elements(line: &[u8]) -> impl Iterator<Item = Option<Element<'_>>> {
-    line.rsplit(|&b| b == b',').map(element)
+pub fn parse_hops(line: &[u8]) -> impl Iterator<Item = Option<ForwardedHop<'_>>> {
+    line.rsplit(|&b| b == b',').map(parse_hop)
 }
 
-fn element(text: &[u8]) -> Option<Element<'_>> {
+fn parse_hop(text: &[u8]) -> Option<ForwardedHop<'_>> {
     // No name of a node, protocol or host needs an escape.
     if text.contains(&b'\\') || text.iter().filter(|&&b| b == b'"').count() % 2 == 1 {
         return None;
@@ -34,9 +34,9 @@ fn element(text: &[u8]) -> Option<Element<'_>> {
             continue;
         }
         let at = pair.iter().position(|&b| b == b'=')?;
-        let (name, value) = (pair.get(..at)?, unquoted(pair.get(at + 1..)?)?);
+        let (name, value) = (pair.get(..at)?, unquote(pair.get(at + 1..)?)?);
         // RFC 7239 §4: each parameter occurs once.
-        if name.eq_ignore_ascii_case(b"for") && client.replace(node(value)?).is_some() {
+        if name.eq_ignore_ascii_case(b"for") && client.replace(parse_node(value)?).is_some() {
             return None;
         }
         if name.eq_ignore_ascii_case(b"proto") && proto.replace(value).is_some() {
@@ -44,11 +44,11 @@ fn element(text: &[u8]) -> Option<Element<'_>> {
         }
     }
     let client = client?;
-    Some(Element { client, proto })
+    Some(ForwardedHop { client, proto })
 }
 
 /// The value of a pair, without the quotes around it. None may stand within.
-fn unquoted(value: &[u8]) -> Option<&[u8]> {
+fn unquote(value: &[u8]) -> Option<&[u8]> {
     let bare = value
         .strip_prefix(b"\"")
         .and_then(|rest| rest.strip_suffix(b"\""));
@@ -57,7 +57,7 @@ fn unquoted(value: &[u8]) -> Option<&[u8]> {
 }
 
 /// The address of a node (RFC 7239 §6): `192.0.2.1`, `[2001:db8::1]`, each with an optional port, which may be hidden.
-fn node(text: &[u8]) -> Option<IpAddr> {
+fn parse_node(text: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(text).ok()?;
     let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, "")) => (host, None),
@@ -77,9 +77,9 @@ fn node(text: &[u8]) -> Option<IpAddr> {
 
 fn is_port(text: &str) -> bool {
     match text.strip_prefix('_') {
-        Some(hidden) => {
+        Some(obfuscated) => {
             let allowed = |b: u8| b.is_ascii_alphanumeric() || b"._-".contains(&b);
-            !hidden.is_empty() && hidden.bytes().all(allowed)
+            !obfuscated.is_empty() && obfuscated.bytes().all(allowed)
         }
         None => (1..=5).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_digit()),
     }
@@ -108,7 +108,7 @@ pub fn append(line: &mut Vec<u8>, client: IpAddr, proto: &[u8], host: Option<&[u
 
 /// `X-Forwarded-For` as an element would say it, for [`super::client_ip`]: `192.0.2.1`, `192.0.2.1:80`, `2001:db8::1`,
 /// `[2001:db8::1]` or `[2001:db8::1]:80`.
-pub(super) fn bare_node(entry: &[u8]) -> Option<IpAddr> {
+pub(super) fn parse_xff_entry(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry).ok()?.trim_matches([' ', '\t']);
     let bare = text.strip_prefix('[').and_then(|t| t.strip_suffix(']'));
     let address = bare.unwrap_or(text).parse::<IpAddr>();
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     fn clients(line: &str) -> Vec<Option<String>> {
-        let elements = elements(line.as_bytes());
+        let elements = parse_hops(line.as_bytes());
         elements
             .map(|one| one.map(|one| one.client.to_string()))
             .collect()
@@ -205,7 +205,7 @@ mod tests {
             "for=192.0.2.1;host=\"a.test:8443\";proto=https, for=\"[2001:db8::1]\";proto=http, \
              for=\"[2001:db8::2]\";proto=http"
         );
-        let read: Vec<_> = elements(&line)
+        let read: Vec<_> = parse_hops(&line)
             .map(|one| one.map(|one| (one.client.to_string(), one.proto)))
             .collect();
         assert_eq!(

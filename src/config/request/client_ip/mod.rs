@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, header};
 use ipnet::IpNet;
 
 use crate::model::proxy::ClientIpHeader;
-use forwarded::{bare_node, elements};
+use forwarded::{parse_xff_entry, parse_hops};
 
 /// The de-facto list of addresses a request came through, nearest hop last.
 pub const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -49,7 +49,7 @@ pub fn client_ip(peer: IpAddr, headers: &HeaderMap, trusted: &[IpNet], header: C
 #[must_use]
 pub fn single_address(headers: &HeaderMap, name: &HeaderName) -> Option<IpAddr> {
     let mut lines = headers.get_all(name).iter();
-    bare_node(lines.next().filter(|_| lines.next().is_none())?.as_bytes())
+    parse_xff_entry(lines.next().filter(|_| lines.next().is_none())?.as_bytes())
 }
 
 /// The addresses that `header` lists, the nearest hop first; `None` for an entry that is none. Several lines are one
@@ -61,9 +61,9 @@ pub fn hops(headers: &HeaderMap, header: ClientIpHeader) -> impl Iterator<Item =
         ClientIpHeader::Forwarded => (None, Some(headers.get_all(header::FORWARDED))),
     };
     let lists = by_list.into_iter().flat_map(|lines| lines.iter().rev());
-    let entries = lists.flat_map(|line| line.as_bytes().rsplit(|&b| b == b',').map(bare_node));
+    let entries = lists.flat_map(|line| line.as_bytes().rsplit(|&b| b == b',').map(parse_xff_entry));
     let lines = by_element.into_iter().flat_map(|lines| lines.iter().rev());
-    let nodes = lines.flat_map(|line| elements(line.as_bytes()).map(|one| one.map(|one| one.client)));
+    let nodes = lines.flat_map(|line| parse_hops(line.as_bytes()).map(|one| one.map(|one| one.client)));
     entries.chain(nodes)
 }
 

@@ -3,7 +3,7 @@
 //!
 //! One string is matched by routes and counted by limits, so that no spelling of a path gets past a route or a counter.
 //! Promises that normalising is idempotent, never makes a path longer, and copies nothing that is normal already.
-//! Upstreams get the path as it was [`Written`], which has the same normal form. Encoded slashes and parameters can have two
+//! Upstreams get the path as it was [`RawPath`], which has the same normal form. Encoded slashes and parameters can have two
 //! meanings, which [`RequestPath`] tells apart.
 
 mod parameters;
@@ -17,9 +17,9 @@ use thiserror::Error;
 
 use parameters::has_dot_parameter;
 
-pub use parameters::{last_parameter, parameter_readings, without_parameters};
+pub use parameters::{last_parameter, parameter_variants, without_parameters};
 pub use request_path::RequestPath;
-pub use upstream_path::Written;
+pub use upstream_path::RawPath;
 
 /// What becomes of `%2F` and `%5C` in a path, which some servers take for separators and others for data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -80,20 +80,20 @@ pub fn normalize(path: &str, slashes: EscapedSlashes) -> Result<Cow<'_, str>, Pa
 }
 
 /// The normal form of `path`, and how it was written.
-fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, Spelling), PathError> {
+fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, PathScan), PathError> {
     if !path.starts_with('/') {
         return Err(PathError::NotRooted);
     }
-    let spelling = Spelling::of(path.as_bytes(), slashes)?;
-    let normal = if spelling.is_normal {
+    let scan = PathScan::new(path.as_bytes(), slashes)?;
+    let normal = if scan.is_normal {
         Cow::Borrowed(path)
     } else {
-        Cow::Owned(rewritten(path))
+        Cow::Owned(normalize_segments(path))
     };
-    if spelling.has_parameters && has_dot_parameter(&normal) {
+    if scan.has_parameters && has_dot_parameter(&normal) {
         return Err(PathError::DotParameter);
     }
-    Ok((normal, spelling))
+    Ok((normal, scan))
 }
 
 /// What an upstream is asked for whose own path is `base`: `rest`, which a route has left of the path of a request, with
@@ -102,7 +102,7 @@ fn normal_form(path: &str, slashes: EscapedSlashes) -> Result<(Cow<'_, str>, Spe
 /// No whole path begins with `//`: to whoever resolves it as a reference, `//x/admin` is `/admin` of the host `x` (RFC 3986
 /// §4.2), and neither a route nor a limit has seen that path.
 #[must_use]
-pub fn below(base: &str, rest: &PathAndQuery) -> PathAndQuery {
+pub fn join_base_path(base: &str, rest: &PathAndQuery) -> PathAndQuery {
     let base = base.trim_end_matches('/');
     let text = rest.as_str();
     if base.is_empty() && text.starts_with('/') && !text.starts_with("//") {
@@ -110,7 +110,7 @@ pub fn below(base: &str, rest: &PathAndQuery) -> PathAndQuery {
     }
     let joined = match (base, text) {
         ("", "?") => "/".to_owned(),
-        ("", _) => rooted(text),
+        ("", _) => with_leading_slash(text),
         (_, "?") => base.to_owned(),
         _ => format!("{base}{text}"),
     };
@@ -120,21 +120,21 @@ pub fn below(base: &str, rest: &PathAndQuery) -> PathAndQuery {
 
 /// `path` with one slash at its beginning, whatever it had there.
 #[must_use]
-pub fn rooted(path: &str) -> String {
+pub fn with_leading_slash(path: &str) -> String {
     format!("/{}", path.trim_start_matches('/'))
 }
 
 /// How a path is written.
-struct Spelling {
+struct PathScan {
     is_normal: bool,
     has_escaped_slashes: bool,
     has_parameters: bool,
     has_encoded_punctuation: bool,
 }
 
-impl Spelling {
+impl PathScan {
     /// One look at every byte, which finds all that is wrong, too.
-    fn of(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
+    fn new(path: &[u8], slashes: EscapedSlashes) -> Result<Self, PathError> {
         let mut normal = true;
         let (mut has_escaped_slashes, mut has_parameters, mut has_encoded_punctuation) =
             (false, false, false);
@@ -142,9 +142,9 @@ impl Spelling {
         while let Some((&byte, after)) = rest.split_first() {
             rest = after;
             match byte {
-                b'/' => normal &= !begins_with_empty_or_dots(after),
+                b'/' => normal &= !is_empty_or_dot_segment(after),
                 b'%' => {
-                    let (octet, spelt_normally) = encoded(after).ok_or(PathError::Encoding)?;
+                    let (octet, is_uppercase) = decode_octet(after).ok_or(PathError::Encoding)?;
                     match octet {
                         0 => return Err(PathError::EncodedNul),
                         b'/' | b'\\' if slashes == EscapedSlashes::Refuse => {
@@ -152,12 +152,12 @@ impl Spelling {
                         }
                         b'/' | b'\\' => {
                             has_escaped_slashes = true;
-                            normal &= spelt_normally;
+                            normal &= is_uppercase;
                         }
                         _ => {
                             has_parameters |= octet == b';';
                             has_encoded_punctuation |= is_punctuation(octet);
-                            normal &= spelt_normally && !is_unreserved(octet);
+                            normal &= is_uppercase && !is_unreserved(octet);
                         }
                     }
                     rest = after.get(2..).unwrap_or_default();
@@ -179,7 +179,7 @@ impl Spelling {
 }
 
 /// Whether the segment that begins here is `.`, `..`, or empty and not the last.
-fn begins_with_empty_or_dots(rest: &[u8]) -> bool {
+fn is_empty_or_dot_segment(rest: &[u8]) -> bool {
     matches!(
         rest,
         [b'/', ..] | [b'.'] | [b'.', b'/', ..] | [b'.', b'.'] | [b'.', b'.', b'/', ..]
@@ -187,7 +187,7 @@ fn begins_with_empty_or_dots(rest: &[u8]) -> bool {
 }
 
 /// The octet that the two digits at the beginning of `rest` stand for, and whether they are in upper case.
-fn encoded(rest: &[u8]) -> Option<(u8, bool)> {
+fn decode_octet(rest: &[u8]) -> Option<(u8, bool)> {
     let (&high, &low) = (rest.first()?, rest.get(1)?);
     let digit = |digit: u8| char::from(digit).to_digit(16).and_then(|d| u8::try_from(d).ok());
     let octet = digit(high)? << 4 | digit(low)?;
@@ -205,7 +205,7 @@ fn is_punctuation(octet: u8) -> bool {
 }
 
 /// Segment by segment, so that each byte is written once and taken back at most once.
-fn rewritten(path: &str) -> String {
+fn normalize_segments(path: &str) -> String {
     let mut normal = String::with_capacity(path.len());
     let mut ends_in_slash = false;
     for segment in path.split('/').skip(1) {
@@ -236,15 +236,15 @@ fn push_decoded(normal: &mut String, segment: &str, selected: impl Fn(u8) -> boo
     let mut rest = segment;
     while let Some((before, after)) = rest.split_once('%') {
         normal.push_str(before);
-        let (digits, behind) = after.split_at_checked(2).unwrap_or((after, ""));
-        match encoded(digits.as_bytes()) {
+        let (digits, tail) = after.split_at_checked(2).unwrap_or((after, ""));
+        match decode_octet(digits.as_bytes()) {
             Some((octet, _)) if selected(octet) => normal.push(char::from(octet)),
             _ => {
                 normal.push('%');
                 normal.extend(digits.chars().map(|digit| digit.to_ascii_uppercase()));
             }
         }
-        rest = behind;
+        rest = tail;
     }
     normal.push_str(rest);
 }
@@ -364,7 +364,7 @@ mod tests {
             ("/v1/", "/a", "/v1/a"),
             ("/bucket", "//key", "/bucket//key"),
         ] {
-            assert_eq!(below(base, &rest.parse().unwrap()), expected, "{base} {rest}");
+            assert_eq!(join_base_path(base, &rest.parse().unwrap()), expected, "{base} {rest}");
         }
     }
 

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::request_path::ESCAPED;
-use super::{EscapedSlashes, rewritten};
+use super::request_path::ENCODED_SLASHES;
+use super::{EscapedSlashes, normalize_segments};
 
 /// The start of a parameter in a normalized path. A proxy in front of a servlet container may decode `%3B`.
 const DELIMITERS: [&str; 2] = [";", "%3B"];
@@ -12,35 +12,35 @@ const DELIMITERS: [&str; 2] = [";", "%3B"];
 /// Returns the normalized `path` without its parameters.
 #[must_use]
 pub fn without_parameters(path: &str) -> String {
-    rewritten(&strip(path, &DELIMITERS))
+    normalize_segments(&strip_parameters(path, &DELIMITERS))
 }
 
 /// Returns the other paths that servers which remove parameters can read in the normalized `path`: at most 14.
 ///
 /// They differ in whether `%3B` starts a parameter, which encoded slashes separate segments, and whether those end a parameter.
 #[must_use]
-pub fn parameter_readings(path: &str, slashes: EscapedSlashes) -> BTreeSet<String> {
+pub fn parameter_variants(path: &str, slashes: EscapedSlashes) -> BTreeSet<String> {
     let occur = |texts: &&&[&str]| texts.iter().all(|text| path.contains(text));
-    let separators: [&[&str]; 4] = [&[], &ESCAPED[..1], &ESCAPED[1..], &ESCAPED];
+    let separators: [&[&str]; 4] = [&[], &ENCODED_SLASHES[..1], &ENCODED_SLASHES[1..], &ENCODED_SLASHES];
     let delimiters: [&[&str]; 2] = [&DELIMITERS[..1], &DELIMITERS];
-    let mut readings = BTreeSet::new();
+    let mut variants = BTreeSet::new();
     for escaped in separators.iter().filter(occur) {
         let separate = |path: &str| {
             let path = path.to_owned();
             escaped.iter().fold(path, |path, slash| path.replace(slash, "/"))
         };
         for delimiters in delimiters {
-            readings.insert(rewritten(&separate(&strip(path, delimiters))));
+            variants.insert(normalize_segments(&separate(&strip_parameters(path, delimiters))));
             if !escaped.is_empty() {
-                readings.insert(rewritten(&strip(&separate(path), delimiters)));
+                variants.insert(normalize_segments(&strip_parameters(&separate(path), delimiters)));
             }
         }
         if slashes != EscapedSlashes::Check {
             break;
         }
     }
-    readings.remove(path);
-    readings
+    variants.remove(path);
+    variants
 }
 
 /// Returns the offset of the last parameter in the normalized `path`.
@@ -55,20 +55,20 @@ pub fn last_parameter(path: &str) -> Option<usize> {
 /// Whether the normalized `path` has a segment such as `..;x`. Servlet containers remove parameters before they resolve dots.
 #[cold]
 pub(super) fn has_dot_parameter(path: &str) -> bool {
-    let mut names = path.split('/').filter_map(|segment| name(segment, &DELIMITERS));
+    let mut names = path.split('/').filter_map(|segment| segment_name(segment, &DELIMITERS));
     names.any(|name| matches!(name, "." | ".."))
 }
 
-fn strip(path: &str, delimiters: &[&str]) -> String {
+fn strip_parameters(path: &str, delimiters: &[&str]) -> String {
     let segments = path.split('/');
     let names: Vec<_> = segments
-        .map(|segment| name(segment, delimiters).unwrap_or(segment))
+        .map(|segment| segment_name(segment, delimiters).unwrap_or(segment))
         .collect();
     names.join("/")
 }
 
 /// Returns the part of `segment` before its first parameter, if it has one.
-fn name<'s>(segment: &'s str, delimiters: &[&str]) -> Option<&'s str> {
+fn segment_name<'s>(segment: &'s str, delimiters: &[&str]) -> Option<&'s str> {
     let starts = delimiters.iter().filter_map(|delimiter| segment.find(delimiter));
     segment.get(..starts.min()?)
 }

@@ -3,41 +3,41 @@
 use std::borrow::Cow;
 
 use super::{
-    EscapedSlashes, PathError, Spelling, has_dot_parameter, is_punctuation, last_parameter, normal_form,
-    push_decoded, rewritten, without_parameters,
+    EscapedSlashes, PathError, PathScan, has_dot_parameter, is_punctuation, last_parameter, normal_form,
+    push_decoded, normalize_segments, without_parameters,
 };
 
 /// `%2F` and `%5C`, as a normal form has them.
-pub(super) const ESCAPED: [&str; 2] = ["%2F", "%5C"];
+pub(super) const ENCODED_SLASHES: [&str; 2] = ["%2F", "%5C"];
 
 /// The path that a request is for, as routes match it and limits count it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestPath<'p> {
     normal: Cow<'p, str>,
     /// `None` for most paths.
-    variants: Option<Box<Variants>>,
+    variants: Option<Box<PathVariants>>,
 }
 
 /// Other forms of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Variants {
+struct PathVariants {
     /// With encoded slashes as separators. `None` if it has none, or they are not checked.
-    separated: Option<Box<str>>,
+    slashes_decoded: Option<Box<str>>,
     /// Also without parameters. `None` if it has none.
     stripped: Option<Box<str>>,
     /// The normal form with its punctuation decoded. `None` if none is encoded.
     decoded: Option<Box<str>>,
 }
 
-impl Variants {
+impl PathVariants {
     #[cold]
     fn try_new(
         normal: &str,
-        spelling: &Spelling,
+        spelling: &PathScan,
         slashes: EscapedSlashes,
     ) -> Result<Option<Box<Self>>, PathError> {
         let separated = if spelling.has_escaped_slashes && slashes == EscapedSlashes::Check {
-            separated(normal)?
+            slashes_decoded(normal)?
         } else {
             None
         };
@@ -52,7 +52,7 @@ impl Variants {
         let has_any = separated.is_some() || stripped.is_some() || decoded.is_some();
         Ok(has_any.then(|| {
             Box::new(Self {
-                separated,
+                slashes_decoded: separated,
                 stripped,
                 decoded,
             })
@@ -70,7 +70,7 @@ impl<'p> RequestPath<'p> {
         let (normal, spelling) = normal_form(path, slashes)?;
         let variants =
             if spelling.has_escaped_slashes || spelling.has_parameters || spelling.has_encoded_punctuation {
-                Variants::try_new(&normal, &spelling, slashes)?
+                PathVariants::try_new(&normal, &spelling, slashes)?
             } else {
                 None
             };
@@ -95,7 +95,7 @@ impl<'p> RequestPath<'p> {
         let variant = self
             .variants
             .as_ref()
-            .and_then(|it| it.stripped.as_deref().or(it.separated.as_deref()));
+            .and_then(|it| it.stripped.as_deref().or(it.slashes_decoded.as_deref()));
         variant.unwrap_or(&self.normal)
     }
 
@@ -118,20 +118,20 @@ impl<'p> RequestPath<'p> {
     /// Whether its encoded slashes make some servers read another path, and that is to make no difference.
     #[must_use]
     pub fn has_readings(&self) -> bool {
-        self.separated().is_some()
+        self.slashes_decoded().is_some()
     }
 
     /// What these servers read, in normal form: some take only `%2F` for a separator, some only `%5C`, some both.
     pub fn readings(&self) -> impl Iterator<Item = Cow<'_, str>> {
-        let whole = self.separated().map(Cow::Borrowed);
-        let has_both = whole.is_some() && ESCAPED.iter().all(|escaped| self.normal.contains(escaped));
-        let partly = ESCAPED.iter().filter(move |_| has_both);
-        let partly = partly.map(|escaped| Cow::Owned(rewritten(&self.normal.replace(escaped, "/"))));
+        let whole = self.slashes_decoded().map(Cow::Borrowed);
+        let has_both = whole.is_some() && ENCODED_SLASHES.iter().all(|escaped| self.normal.contains(escaped));
+        let partly = ENCODED_SLASHES.iter().filter(move |_| has_both);
+        let partly = partly.map(|escaped| Cow::Owned(normalize_segments(&self.normal.replace(escaped, "/"))));
         whole.into_iter().chain(partly)
     }
 
-    fn separated(&self) -> Option<&str> {
-        self.variants.as_ref()?.separated.as_deref()
+    fn slashes_decoded(&self) -> Option<&str> {
+        self.variants.as_ref()?.slashes_decoded.as_deref()
     }
 }
 
@@ -140,8 +140,8 @@ impl<'p> RequestPath<'p> {
 /// # Errors
 /// It would have dot segments then, which lead a server to where no route and no limit has looked.
 #[cold]
-fn separated(normal: &str) -> Result<Option<Box<str>>, PathError> {
-    let [slash, backslash] = ESCAPED;
+fn slashes_decoded(normal: &str) -> Result<Option<Box<str>>, PathError> {
+    let [slash, backslash] = ENCODED_SLASHES;
     let path = normal.replace(slash, "/").replace(backslash, "/");
     if path == normal {
         return Ok(None);
@@ -152,7 +152,7 @@ fn separated(normal: &str) -> Result<Option<Box<str>>, PathError> {
     if has_dot_parameter(&path) {
         return Err(PathError::DotParameter);
     }
-    Ok(Some(rewritten(&path).into()))
+    Ok(Some(normalize_segments(&path).into()))
 }
 
 #[cfg(test)]
@@ -160,7 +160,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::request::path::upstream_path::Written;
+    use crate::request::path::upstream_path::RawPath;
 
     fn checked(path: &str) -> Result<RequestPath<'_>, PathError> {
         RequestPath::try_new(path, EscapedSlashes::Check)
@@ -223,7 +223,7 @@ mod tests {
         ) {
             let path = format!("/{}", pieces.concat());
             if let Ok(found) = checked(&path) {
-                let upstream = Written::new(&path).as_str().replace("%2e", ".");
+                let upstream = RawPath::new(&path).as_str().replace("%2e", ".");
                 let decoded = ["%2F", "%2f", "%5C", "%5c"].iter().fold(upstream, |path, slash| path.replace(slash, "/"));
                 prop_assert!(!decoded.split('/').any(|segment| matches!(segment, "." | "..")), "{}", decoded);
                 let read = RequestPath::try_new(&decoded, EscapedSlashes::Refuse).unwrap();

@@ -3,24 +3,24 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{encoded, is_unreserved};
+use super::{decode_octet, is_unreserved};
 
 /// A path that has a normal form, as it was written.
 ///
 /// `//`, `%7E` and `%7e` can mean something to who signed a path or takes it for a key, so they stay. Dot segments do not:
 /// a server that leaves them alone would read another path than the one that was routed and counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written<'p> {
+pub struct RawPath<'p> {
     text: Cow<'p, str>,
 }
 
-impl<'p> Written<'p> {
+impl<'p> RawPath<'p> {
     /// `path`, which has a normal form, with its dot segments resolved as [`normalize`](super::normalize) does it. Copies
     /// nothing where there are none.
     #[must_use]
     pub fn new(path: &'p str) -> Self {
-        let text = if path.split('/').any(|segment| matches!(dots(segment), 1 | 2)) {
-            Cow::Owned(resolved(path))
+        let text = if path.split('/').any(|segment| matches!(dot_count(segment), 1 | 2)) {
+            Cow::Owned(resolve_dots(path))
         } else {
             Cow::Borrowed(path)
         };
@@ -50,18 +50,18 @@ impl<'p> Written<'p> {
     /// What stands in the place of the bytes in `range` of the normal form. Slashes that are one there stay together.
     #[must_use]
     pub fn part(&self, range: Range<usize>) -> &str {
-        let (start, end) = (self.place(range.start), self.place(range.end));
+        let (start, end) = (self.raw_offset(range.start), self.raw_offset(range.end));
         self.text.get(start..end).unwrap_or_default()
     }
 
     /// What stands behind the first `length` bytes of the normal form.
     #[must_use]
     pub fn behind(&self, length: usize) -> &str {
-        self.text.get(self.place(length)..).unwrap_or_default()
+        self.text.get(self.raw_offset(length)..).unwrap_or_default()
     }
 
     /// The end of what the first `length` bytes of the normal form were written as.
-    fn place(&self, length: usize) -> usize {
+    fn raw_offset(&self, length: usize) -> usize {
         let mut rest = self.text.as_bytes();
         let mut normal = 0;
         while normal < length
@@ -73,7 +73,7 @@ impl<'p> Written<'p> {
                 let run = after.iter().take_while(|&&byte| byte == b'/').count();
                 rest = after.get(run..).unwrap_or_default();
             } else if byte == b'%'
-                && let Some((octet, _)) = encoded(after)
+                && let Some((octet, _)) = decode_octet(after)
             {
                 normal += if is_unreserved(octet) { 0 } else { 2 };
                 rest = after.get(2..).unwrap_or_default();
@@ -84,7 +84,7 @@ impl<'p> Written<'p> {
 }
 
 /// How many dots `segment` consists of, encoded or not; 0 where it has anything else.
-fn dots(segment: &str) -> usize {
+fn dot_count(segment: &str) -> usize {
     let (mut rest, mut count) = (segment, 0);
     while let Some(after) = [".", "%2e", "%2E"].iter().find_map(|dot| rest.strip_prefix(dot)) {
         rest = after;
@@ -94,11 +94,11 @@ fn dots(segment: &str) -> usize {
 }
 
 /// Segment by segment. `..` takes the one before it along that is not empty: the normal form has no others.
-fn resolved(path: &str) -> String {
+fn resolve_dots(path: &str) -> String {
     let mut resolved = String::with_capacity(path.len());
     let mut ends_in_slash = false;
     for segment in path.split('/').skip(1) {
-        let dots = dots(segment);
+        let dots = dot_count(segment);
         ends_in_slash = matches!(dots, 1 | 2);
         if dots == 2 {
             let before = resolved.trim_end_matches('/');
@@ -136,13 +136,13 @@ mod tests {
             ("/a/%2E%2e/b/.", "/b/"),
             ("/%2e./..", "/"),
         ] {
-            assert_eq!(Written::new(path).as_str(), expected, "{path}");
+            assert_eq!(RawPath::new(path).as_str(), expected, "{path}");
         }
     }
 
     #[test]
     fn a_part_of_the_normal_form_is_found_in_what_was_written() {
-        let written = Written::new("/im%67//https:///a%2fb/");
+        let written = RawPath::new("/im%67//https:///a%2fb/");
         assert_eq!(
             normalize(written.as_str(), EscapedSlashes::Pass).unwrap(),
             "/img/https:/a%2Fb/"
@@ -172,11 +172,11 @@ mod tests {
         ) {
             let path = format!("/{}", pieces.concat());
             if let Ok(normal) = normalize(&path, EscapedSlashes::Pass) {
-                let written = Written::new(&path);
+                let written = RawPath::new(&path);
                 prop_assert_eq!(&normalize(written.as_str(), EscapedSlashes::Pass).unwrap(), &normal);
-                prop_assert_eq!(&Written::new(written.as_str()), &written);
+                prop_assert_eq!(&RawPath::new(written.as_str()), &written);
                 // Whatever servers make of empty segments, no dots are left for them to resolve.
-                prop_assert!(!written.as_str().split('/').any(|segment| matches!(dots(segment), 1 | 2)));
+                prop_assert!(!written.as_str().split('/').any(|segment| matches!(dot_count(segment), 1 | 2)));
                 let whole = [written.part(0..cut), written.behind(cut)].concat();
                 prop_assert_eq!(whole, written.as_str());
             }

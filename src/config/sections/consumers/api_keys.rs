@@ -7,18 +7,18 @@ use weir_rules::UnixMillis;
 
 use super::values::credential_hash;
 use crate::schema::forms::REDACTED;
-use crate::schema::section_reader::{Element, Found, Section};
-use crate::text::scalars::{Wrong, wrong};
+use crate::schema::section_reader::{ListItem, Spanned, Section};
+use crate::text::scalars::{BadValue, fail};
 
 /// Reads the keys of `consumer`, and adds those that expire to `expiries`.
-pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Vec<Found<CredentialHash>> {
+pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Vec<Spanned<CredentialHash>> {
     let elements = consumer.values_or_sections("keys", credential_hash);
     let keys = elements
         .into_iter()
         .flatten()
         .filter_map(|element| match element {
-            Element::Value(hash) => Some(hash),
-            Element::Section(mut section) => {
+            ListItem::Value(hash) => Some(hash),
+            ListItem::Section(mut section) => {
                 section.require("hash", "set it to the hash from `weir keygen api-key`");
                 let hash = section.value("hash", credential_hash);
                 let expires = section.value("expires", timestamp);
@@ -32,11 +32,11 @@ pub(crate) fn read(consumer: &mut Section<'_>, expiries: &mut KeyExpiries) -> Ve
 }
 
 /// The offset is required, so that a key expires at the same instant on all nodes.
-fn timestamp(text: &str) -> Result<UnixMillis, Wrong> {
+fn timestamp(text: &str) -> Result<UnixMillis, BadValue> {
     // The last day of 9999 is a common way to say "never", and lies beyond the range of `Timestamp`.
     match text.replace("9999-12-31", "9999-12-29").parse::<Timestamp>() {
         Ok(time) => Ok(UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0))),
-        Err(_) => wrong(
+        Err(_) => fail(
             "invalid time",
             "use a date, a time and an offset, such as `2030-01-31T00:00:00Z`",
         ),
@@ -44,7 +44,7 @@ fn timestamp(text: &str) -> Result<UnixMillis, Wrong> {
 }
 
 /// Returns the expiry of each API key of `consumer`, in the order of the configuration.
-pub(crate) fn expiry_of_each(
+pub(crate) fn key_expiry_times(
     consumer: &Consumer,
     expiries: &KeyExpiries,
 ) -> impl Iterator<Item = Option<UnixMillis>> {
@@ -54,7 +54,7 @@ pub(crate) fn expiry_of_each(
 }
 
 pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
-    let keys = expiry_of_each(consumer, expiries).map(|expires| match expires {
+    let keys = key_expiry_times(consumer, expiries).map(|expires| match expires {
         None => json!(REDACTED),
         Some(expires) => json!({"hash": REDACTED, "expires": expires.to_string()}),
     });
@@ -64,7 +64,7 @@ pub(crate) fn to_json(consumer: &Consumer, expiries: &KeyExpiries) -> Value {
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
-    use weir_auth::{Directory, Presentation, Source, Unproven};
+    use weir_auth::{ConsumerIndex, AuthRequest, CredentialSource, AuthFailure};
 
     use super::*;
     use crate::Config;
@@ -85,15 +85,15 @@ mod tests {
         format!("{{hash: '{hash}', expires: '2030-01-31T01:00:00+01:00'}}")
     }
 
-    fn authenticate(config: &Config, key: &str, now: u64) -> Result<(), Unproven> {
-        let directory = Directory::with_expiries(&config.consumers, &config.extensions.key_expiries);
-        let request = Presentation {
+    fn authenticate(config: &Config, key: &str, now: u64) -> Result<(), AuthFailure> {
+        let directory = ConsumerIndex::with_expiries(&config.consumers, &config.extensions.key_expiries);
+        let request = AuthRequest {
             headers: &HeaderMap::new(),
             query: &format!("key={key}"),
             tokens: None,
         };
         let caller =
-            directory.authenticate_at(&[Source::Query("key".to_owned())], request, || UnixMillis(now));
+            directory.authenticate_at(&[CredentialSource::Query("key".to_owned())], request, || UnixMillis(now));
         caller.map(drop).map_err(|rejection| rejection.unproven)
     }
 
@@ -103,7 +103,7 @@ mod tests {
         let text = file("app", 8000, &format!("['{lasting}', {}]", expiring("old")));
         let config = Config::from_yaml("w.yaml", &text).unwrap();
         assert_eq!(authenticate(&config, "old", EXPIRY - 1), Ok(()));
-        assert_eq!(authenticate(&config, "old", EXPIRY), Err(Unproven::Wrong));
+        assert_eq!(authenticate(&config, "old", EXPIRY), Err(AuthFailure::Wrong));
         assert_eq!(authenticate(&config, "new", u64::MAX), Ok(()));
 
         let layer = Layer::from_yaml("w.yaml", &text).unwrap();
@@ -126,9 +126,9 @@ mod tests {
     fn kubernetes_objects_expire_only_their_own_keys() {
         let hash = format!("'{}'", CredentialHash::of_key(b"own"));
         let own = Config::from_yaml("w.yaml", &file("own", 8000, &hash)).unwrap();
-        for (key, expected) in [("own", Ok(())), ("other", Err(Unproven::Wrong))] {
+        for (key, expected) in [("own", Ok(())), ("other", Err(AuthFailure::Wrong))] {
             let objects = Config::from_yaml("objects", &file("other", 8010, &expiring(key))).unwrap();
-            let both = own.clone().beside(objects).unwrap();
+            let both = own.clone().merge(objects).unwrap();
             assert_eq!(authenticate(&both, key, EXPIRY - 1), Ok(()));
             assert_eq!(authenticate(&both, key, EXPIRY), expected);
         }

@@ -1,36 +1,36 @@
 //! The key `auth`: where a route finds credentials, and which consumers may call it.
 
 use serde_json::{Value, json};
-use weir_auth::{AuthConfig, Source, TokenTerms, TokenTimes};
-use weir_rules::{RuleError, Who};
+use weir_auth::{AuthConfig, CredentialSource, TokenPolicy, TimeChecks};
+use weir_rules::{RuleError, Selector};
 
 use super::claims;
 use super::settings::{EACH_KIND, HIDE_CREDENTIALS, LEEWAY, LIFETIME_MAX, OPTIONS_PASS};
-use super::values::{consumer_name, listed};
-use crate::diagnostics::error::{Report, did_you_mean};
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::Names;
+use super::values::{consumer_name, list_or_null};
+use crate::diagnostics::error::{ErrorCollector, did_you_mean};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::NameRegistry;
 use crate::text::format::{text, text_or};
-use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
+use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
 
 /// Reads how requests prove whom they are from: `on` for the usual ways, `off` for none, or a section. `None` when it is
 /// absent.
 pub(crate) fn auth(
     section: &mut Section<'_>,
-    names: &mut Names,
-    report: &Report,
+    names: &mut NameRegistry,
+    report: &ErrorCollector,
 ) -> Option<Option<AuthConfig>> {
     if !section.has("auth") {
-        section.expect_key("auth");
+        section.allow_key("auth");
         return None;
     }
     if !section.is_section("auth") {
-        let usual = AuthConfig::new(usual_sources());
+        let defaults = AuthConfig::new(default_sources());
         let is_on = section.value("auth", on_or_off)?;
-        return Some(is_on.value.then_some(usual));
+        return Some(is_on.value.then_some(defaults));
     }
     let mut section = section.section("auth");
-    let from = section.values("from", source);
+    let from = section.values("from", parse_source);
     section.reject_empty_list(
         "from",
         "add at least one credential location, such as `header:x-api-key`",
@@ -38,16 +38,16 @@ pub(crate) fn auth(
     let each_kind = section.read(&EACH_KIND);
     let hide_credentials = section.read(&HIDE_CREDENTIALS);
     let anonymous = section.value("anonymous", consumer_name);
-    names.consumers_wanted.extend(anonymous.clone());
-    let (allow, deny) = (callers(&mut section, "allow"), callers(&mut section, "deny"));
-    names.want_all(allow.iter().chain(&deny));
+    names.consumer_refs.extend(anonymous.clone());
+    let (allow, deny) = (read_callers(&mut section, "allow"), read_callers(&mut section, "deny"));
+    names.add_refs(allow.iter().chain(&deny));
     let options_pass = section.read(&OPTIONS_PASS);
-    let tokens = token_terms(&mut section, report);
+    let tokens = read_jwt_options(&mut section, report);
     section.finish();
     let from = from.map(|list| {
         for (at, found) in list.value.iter().enumerate() {
             if list.value.iter().take(at).any(|other| other.value == found.value) {
-                report.wrong(
+                report.error(
                     &found.at,
                     format!("duplicate credential location `{}`", found.value),
                     "remove one of them",
@@ -56,7 +56,7 @@ pub(crate) fn auth(
         }
         list.value.into_iter().map(|found| found.value).collect()
     });
-    let values = |named: Vec<Found<Who>>| named.into_iter().map(|found| found.value).collect();
+    let values = |named: Vec<Spanned<Selector>>| named.into_iter().map(|found| found.value).collect();
     Some(Some(AuthConfig {
         each_kind,
         hide_credentials,
@@ -65,33 +65,33 @@ pub(crate) fn auth(
         allow: values(allow),
         deny: values(deny),
         options_pass,
-        ..AuthConfig::new(from.unwrap_or_else(usual_sources))
+        ..AuthConfig::new(from.unwrap_or_else(default_sources))
     }))
 }
 
 /// Reads consumers and groups. An empty list of those who may call would let nobody in, or everybody.
-fn callers(section: &mut Section<'_>, key: &'static str) -> Vec<Found<Who>> {
+fn read_callers(section: &mut Section<'_>, key: &'static str) -> Vec<Spanned<Selector>> {
     section.reject_empty_list(
         key,
         "add a consumer or group, such as `group:paid`, or remove the key",
     );
-    section.items(key, caller)
+    section.items(key, parse_caller)
 }
 
-fn caller(text: &str) -> Result<Who, Wrong> {
+fn parse_caller(text: &str) -> Result<Selector, BadValue> {
     const REMEDY: &str = "use `consumer:NAME` or `group:NAME`";
     match text.parse() {
-        Ok(who @ (Who::Consumer(_) | Who::Group(_))) => Ok(who),
-        Ok(_) | Err(RuleError(_)) => wrong("expected a consumer or a group", REMEDY),
+        Ok(who @ (Selector::Consumer(_) | Selector::Group(_))) => Ok(who),
+        Ok(_) | Err(RuleError(_)) => fail("expected a consumer or a group", REMEDY),
     }
 }
 
-fn token_terms(section: &mut Section<'_>, report: &Report) -> TokenTerms {
+fn read_jwt_options(section: &mut Section<'_>, report: &ErrorCollector) -> TokenPolicy {
     let mut section = section.section("tokens");
-    let otherwise = TokenTerms::default();
-    let terms = TokenTerms {
-        issuer_claim: section.value_or("issuer_claim", consumer_name, otherwise.issuer_claim),
-        times: times(&mut section, report),
+    let defaults = TokenPolicy::default();
+    let terms = TokenPolicy {
+        issuer_claim: section.value_or("issuer_claim", consumer_name, defaults.issuer_claim),
+        times: read_time_claims(&mut section, report),
         lifetime_max: section.read(&LIFETIME_MAX),
         leeway: section.optional(&LEEWAY),
         claims: claims::read(&mut section),
@@ -101,12 +101,12 @@ fn token_terms(section: &mut Section<'_>, report: &Report) -> TokenTerms {
 }
 
 /// Reads `none`, or a list of the times that are looked at.
-fn times(section: &mut Section<'_>, report: &Report) -> TokenTimes {
+fn read_time_claims(section: &mut Section<'_>, report: &ErrorCollector) -> TimeChecks {
     let time = |text: &str| match text {
         "exp" => Ok("exp"),
         "nbf" => Ok("nbf"),
         "none" => Ok("none"),
-        _ => wrong(
+        _ => fail(
             format!("unsupported JWT time claim `{}`", shown(text)),
             "use `exp`, `nbf` or `none`",
         ),
@@ -116,24 +116,24 @@ fn times(section: &mut Section<'_>, report: &Report) -> TokenTimes {
         "add `exp` or `nbf`, or use `none` to accept expired tokens",
     );
     let Some(list) = section.values("verify", time) else {
-        return TokenTimes::Present;
+        return TimeChecks::Present;
     };
     let has = |name: &str| list.value.iter().any(|found| found.value == name);
     if has("none") && list.value.len() > 1 {
-        report.wrong(
+        report.error(
             &list.at,
             "`none` cannot be combined with other claims",
             "remove `none` or the other claims",
         );
     }
-    TokenTimes::Required {
+    TimeChecks::Required {
         exp: has("exp"),
         nbf: has("nbf"),
     }
 }
 
-fn on_or_off(text: &str) -> Result<bool, Wrong> {
-    match word(text) {
+fn on_or_off(text: &str) -> Result<bool, BadValue> {
+    match on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
         _ => invalid(
@@ -145,18 +145,18 @@ fn on_or_off(text: &str) -> Result<bool, Wrong> {
 }
 
 /// Not the query: what is there ends in logs and histories.
-fn usual_sources() -> Vec<Source> {
+fn default_sources() -> Vec<CredentialSource> {
     let header = http::HeaderName::from_static("x-api-key");
-    vec![Source::Header(header), Source::Bearer, Source::Basic]
+    vec![CredentialSource::Header(header), CredentialSource::Bearer, CredentialSource::Basic]
 }
 
-fn source(text: &str) -> Result<Source, Wrong> {
-    text.parse().or_else(|error: weir_auth::NoSource| {
+fn parse_source(text: &str) -> Result<CredentialSource, BadValue> {
+    text.parse().or_else(|error: weir_auth::InvalidSource| {
         let remedy = did_you_mean(
             text,
             ["header:x-api-key", "query:api_key", "bearer", "basic", "jwt"],
         );
-        wrong(
+        fail(
             format!("invalid credential location `{}`: {error}", shown(text)),
             remedy,
         )
@@ -165,7 +165,7 @@ fn source(text: &str) -> Result<Source, Wrong> {
 
 /// How requests prove whom they are from, as a file would say it.
 pub(crate) fn auth_to_json(auth: &AuthConfig) -> Value {
-    let callers = |named: &[Who]| listed(named.iter().map(ToString::to_string));
+    let callers = |named: &[Selector]| list_or_null(named.iter().map(ToString::to_string));
     json!({
         "from": auth.from.iter().map(ToString::to_string).collect::<Value>(),
         "each_kind": auth.each_kind,
@@ -177,9 +177,9 @@ pub(crate) fn auth_to_json(auth: &AuthConfig) -> Value {
         "tokens": {
             "issuer_claim": auth.tokens.issuer_claim,
             "verify": match auth.tokens.times {
-                TokenTimes::Present => Value::Null,
-                TokenTimes::Required { exp: false, nbf: false } => "none".into(),
-                TokenTimes::Required { exp, nbf } => {
+                TimeChecks::Present => Value::Null,
+                TimeChecks::Required { exp: false, nbf: false } => "none".into(),
+                TimeChecks::Required { exp, nbf } => {
                     let named = [("exp", exp), ("nbf", nbf)].into_iter().filter(|(_, is_wanted)| *is_wanted);
                     named.map(|(name, _)| name).collect()
                 }

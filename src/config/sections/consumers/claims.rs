@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use weir_auth::RequiredClaim;
 
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, wrong};
+use crate::text::scalars::{BadValue, fail};
 
 /// Issuer URLs of managed Kubernetes clusters exceed the 128 bytes of a consumer name.
 const VALUE_BYTES_MAX: usize = 512;
@@ -33,12 +33,12 @@ pub(crate) fn read(parent: &mut Section<'_>) -> Vec<RequiredClaim> {
 }
 
 /// Reads an issuer name, an audience or another claim value.
-pub(crate) fn claim_value(text: &str) -> Result<String, Wrong> {
+pub(crate) fn claim_value(text: &str) -> Result<String, BadValue> {
     if (1..=VALUE_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) && text.trim() == text
     {
         return Ok(text.to_owned());
     }
-    wrong(
+    fail(
         "invalid claim value",
         format!("use 1 to {VALUE_BYTES_MAX} bytes without control characters or surrounding spaces"),
     )

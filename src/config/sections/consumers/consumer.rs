@@ -5,10 +5,10 @@ use weir_auth::{Consumer, Credential, CredentialHash, CredentialKind, KeyExpirie
 
 use super::values::{NAME_BYTES_MAX, consumer_name, credential, group_name};
 use super::{api_keys, issuers};
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::schema::forms::REDACTED;
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::{Names, Uses, cited, unique};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::{NameRegistry, FirstUses, describe_location, check_unique};
 use crate::text::scalars::shown;
 
 /// Most consumers: a node searches them by their keys, and reads them at once.
@@ -17,22 +17,22 @@ const CONSUMERS_MAX: usize = crate::maxima::CONSUMERS;
 /// Reads the groups and the consumers, and notes their names.
 pub(crate) fn read(
     root: &mut Section<'_>,
-    names: &mut Names,
-    report: &Report,
+    names: &mut NameRegistry,
+    report: &ErrorCollector,
 ) -> (Vec<String>, Vec<Consumer>) {
     let groups = root.values("consumer_groups", group_name);
     let is_declared = groups.is_some();
     let groups = groups.map_or(Vec::new(), |list| list.value);
     for group in &groups {
-        unique(&mut names.groups, &group.value, &group.at, "group", report);
+        check_unique(&mut names.groups, &group.value, &group.at, "group", report);
     }
     let sections = root.sections_up_to("consumers", CONSUMERS_MAX);
-    let mut taken = Taken::default();
-    taken.credentials.reserve(sections.len());
+    let mut used = UsedCredentials::default();
+    used.credentials.reserve(sections.len());
     names.consumers.reserve(sections.len());
     let mut consumers = Vec::with_capacity(sections.len());
     for section in sections {
-        let consumer = consumer(section, names, is_declared, &mut taken, report);
+        let consumer = read_consumer(section, names, is_declared, &mut used, report);
         // The lists of a clone have no spare capacity.
         consumers.extend(consumer.iter().cloned());
     }
@@ -41,17 +41,17 @@ pub(crate) fn read(
 
 /// What one consumer has, and so no other.
 #[derive(Default)]
-struct Taken {
-    credentials: Uses<CredentialHash>,
-    issuers: Uses<String>,
+struct UsedCredentials {
+    credentials: FirstUses<CredentialHash>,
+    issuers: FirstUses<String>,
 }
 
-fn consumer(
+fn read_consumer(
     mut section: Section<'_>,
-    names: &mut Names,
+    names: &mut NameRegistry,
     groups_declared: bool,
-    taken: &mut Taken,
-    report: &Report,
+    used: &mut UsedCredentials,
+    report: &ErrorCollector,
 ) -> Option<Consumer> {
     section.require("name", "set a unique name");
     let name = section.value("name", consumer_name);
@@ -63,13 +63,13 @@ fn consumer(
             continue;
         }
         if groups_declared {
-            names.groups_wanted.push(group.clone());
+            names.group_refs.push(group.clone());
         } else {
-            names.groups.insert(group.value.clone(), cited(&group.at));
+            names.groups.insert(group.value.clone(), describe_location(&group.at));
         }
     }
     let keys = api_keys::read(&mut section, &mut names.extensions.key_expiries);
-    let mut all: Vec<(CredentialKind, Found<CredentialHash>)> =
+    let mut all: Vec<(CredentialKind, Spanned<CredentialHash>)> =
         keys.into_iter().map(|key| (CredentialKind::Key, key)).collect();
     let mut basic = section.section("basic");
     for username in basic.keys() {
@@ -81,31 +81,31 @@ fn consumer(
         all.extend(hash.map(|hash| (CredentialKind::Basic(username.to_owned()), hash)));
     }
     basic.finish();
-    let issuers = issuers::read(&mut section, &mut taken.issuers, report);
+    let issuers = issuers::read(&mut section, &mut used.issuers, report);
     section.finish();
-    let mut held = Vec::new();
+    let mut credentials = Vec::new();
     for (kind, hash) in all {
-        if let Some(first) = taken.credentials.insert(hash.value, cited(&hash.at)) {
+        if let Some(first) = used.credentials.insert(hash.value, describe_location(&hash.at)) {
             let problem = format!("duplicate credential, first used by {first}");
-            report.wrong(
+            report.error(
                 &hash.at,
                 problem,
                 "create a separate credential for each consumer with `weir keygen api-key`",
             );
         }
-        held.push(Credential {
+        credentials.push(Credential {
             kind,
             hash: hash.value,
         });
     }
     let name = name?;
-    unique(&mut names.consumers, &name.value, &name.at, "consumer", report);
+    check_unique(&mut names.consumers, &name.value, &name.at, "consumer", report);
     Some(Consumer {
         name: name.value,
         id,
         custom_id,
         groups: groups.into_iter().map(|found| found.value).collect(),
-        credentials: held,
+        credentials,
         issuers,
     })
 }

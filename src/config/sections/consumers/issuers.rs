@@ -1,29 +1,29 @@
 //! The key `tokens` of a consumer: its JWT issuers.
 
 use serde_json::{Value, json};
-use weir_auth::{FetchOptions, Issuer, KeysUrl, NoKeysUrl, TENANT_PLACEHOLDER, TokenKey, well_known};
+use weir_auth::{FetchOptions, Issuer, JwksUrl, InvalidJwksUrl, TENANT_PLACEHOLDER, TokenKey, discovery_url};
 
 use super::claims::{self, claim_value};
 use super::settings::ALGORITHMS;
-use super::values::listed;
-use crate::diagnostics::error::Report;
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::{Uses, unique};
+use super::values::list_or_null;
+use crate::diagnostics::error::ErrorCollector;
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::{FirstUses, check_unique};
 use crate::sections::syntax::{path, pem};
-use crate::text::scalars::{Wrong, reject_placeholder, shown, word, wrong};
+use crate::text::scalars::{BadValue, reject_placeholder, shown, on_off, fail};
 
 /// Longest key: four times an RSA key of 8,192 bits, or a certificate with many names.
 const KEY_BYTES_MAX: usize = 8 * 1024;
 
 /// Reads the issuers of one consumer. None is another's as well, for a token is of one.
-pub(crate) fn read(consumer: &mut Section<'_>, taken: &mut Uses<String>, report: &Report) -> Vec<Issuer> {
+pub(crate) fn read(consumer: &mut Section<'_>, used: &mut FirstUses<String>, report: &ErrorCollector) -> Vec<Issuer> {
     let sections = consumer.sections("tokens").into_iter();
     sections
-        .filter_map(|section| issuer(section, taken, report))
+        .filter_map(|section| read_issuer(section, used, report))
         .collect()
 }
 
-fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -> Option<Issuer> {
+fn read_issuer(mut section: Section<'_>, used: &mut FirstUses<String>, report: &ErrorCollector) -> Option<Issuer> {
     section.require("issuer", "set it to the `iss` claim of the tokens");
     let name = section.value("issuer", claim_value);
     let secrets = section.values("secret", secret);
@@ -38,7 +38,7 @@ fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -
         .any(|key| section.has(key))
     {
         let remedy = "set `secret`, `public_key`, `jwks` or `discovery`";
-        report.wrong(&section.at, "the JWT issuer has no verification key", remedy);
+        report.error(&section.at, "the JWT issuer has no verification key", remedy);
     }
     section.finish();
     let keys: Vec<_> = [secrets, public]
@@ -49,16 +49,16 @@ fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -
     for key in &keys {
         if let Some(algorithm) = algorithm.as_ref().filter(|found| !key.value.is_for(found.value)) {
             let problem = format!("the key cannot be used with {}", algorithm.value);
-            report.wrong(&key.at, problem, "change or remove `algorithm`");
+            report.error(&key.at, problem, "change or remove `algorithm`");
         }
     }
     let name = name?;
     let has_audience = audiences.as_ref().is_some_and(|list| !list.value.is_empty());
     if name.value.contains(TENANT_PLACEHOLDER) && !has_audience {
         let problem = "a multi-tenant issuer without `audience` would accept tokens for any application";
-        report.wrong(&name.at, problem, "set `audience` to your application ID");
+        report.error(&name.at, problem, "set `audience` to your application ID");
     }
-    unique(taken, &name.value, &name.at, "issuer", report);
+    check_unique(used, &name.value, &name.at, "issuer", report);
     Some(Issuer {
         name: name.value,
         keys: keys.into_iter().map(|found| found.value).collect(),
@@ -66,27 +66,27 @@ fn issuer(mut section: Section<'_>, taken: &mut Uses<String>, report: &Report) -
         fetch,
         claims,
         algorithm: algorithm.map(|found| found.value),
-        audiences: audiences.map_or_else(Vec::new, Found::into_values),
+        audiences: audiences.map_or_else(Vec::new, Spanned::into_values),
     })
 }
 
-/// Reads where and how the keys of `issuer` are fetched.
+/// Reads where and how the keys of `read_issuer` are fetched.
 fn key_source(
     section: &mut Section<'_>,
     issuer: Option<&str>,
-    report: &Report,
-) -> (Option<KeysUrl>, FetchOptions) {
-    let jwks = section.optional_value("jwks", keys_url);
-    let discovery = section.value("discovery", |text| match word(text) {
-        "on" => Ok(issuer.and_then(well_known)),
-        _ => keys_url(text).map(Some),
+    report: &ErrorCollector,
+) -> (Option<JwksUrl>, FetchOptions) {
+    let jwks = section.optional_value("jwks", parse_jwks_url);
+    let discovery = section.value("discovery", |text| match on_off(text) {
+        "on" => Ok(issuer.and_then(discovery_url)),
+        _ => parse_jwks_url(text).map(Some),
     });
     let fetch = FetchOptions::new(
         discovery.as_ref().and(issuer).map(str::to_owned),
         section.optional_value("ca", pem),
         section.optional_value("bearer_token_file", path),
     );
-    let invalid = |problem, remedy| report.wrong(&section.at, problem, remedy);
+    let invalid = |problem, remedy| report.error(&section.at, problem, remedy);
     let url = match (jwks, discovery) {
         (Some(jwks), Some(_)) => {
             invalid(
@@ -116,32 +116,32 @@ fn key_source(
 }
 
 /// Reads a secret, which no message repeats.
-fn secret(text: &str) -> Result<TokenKey, Wrong> {
+fn secret(text: &str) -> Result<TokenKey, BadValue> {
     reject_placeholder(text)?;
     if text.is_empty() || text.len() > KEY_BYTES_MAX {
-        return wrong("the secret is empty or too long", "");
+        return fail("the secret is empty or too long", "");
     }
-    TokenKey::of_secret(text).or_else(|error| wrong(error.to_string(), ""))
+    TokenKey::of_secret(text).or_else(|error| fail(error.to_string(), ""))
 }
 
-fn public_key(text: &str) -> Result<TokenKey, Wrong> {
+fn public_key(text: &str) -> Result<TokenKey, BadValue> {
     if text.len() > KEY_BYTES_MAX {
-        return wrong("the public key is too long", "");
+        return fail("the public key is too long", "");
     }
     let remedy = "use a YAML block scalar (`|`) that starts with `-----BEGIN PUBLIC KEY-----`";
-    TokenKey::of_pem(text).or_else(|error| wrong(error.to_string(), remedy))
+    TokenKey::of_pem(text).or_else(|error| fail(error.to_string(), remedy))
 }
 
-fn keys_url(text: &str) -> Result<KeysUrl, Wrong> {
-    text.parse().or_else(|error: NoKeysUrl| {
-        wrong(
+fn parse_jwks_url(text: &str) -> Result<JwksUrl, BadValue> {
+    text.parse().or_else(|error: InvalidJwksUrl| {
+        fail(
             error.to_string(),
             "use a URL such as `https://id.example.com/.well-known/jwks.json`",
         )
     })
 }
 
-fn algorithm(text: &str) -> Result<&'static str, Wrong> {
+fn algorithm(text: &str) -> Result<&'static str, BadValue> {
     let found = ALGORITHMS.iter().find(|known| **known == text);
     found.copied().map_or_else(
         || {
@@ -150,7 +150,7 @@ fn algorithm(text: &str) -> Result<&'static str, Wrong> {
                 Some(known) => format!("use `{known}`"),
                 None => format!("use one of {}", ALGORITHMS.join(", ")),
             };
-            wrong(format!("unsupported JWT algorithm `{}`", shown(text)), remedy)
+            fail(format!("unsupported JWT algorithm `{}`", shown(text)), remedy)
         },
         Ok,
     )
@@ -161,7 +161,7 @@ pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
     let one = |issuer: &Issuer| {
         let keys = |is_secret: bool| {
             let keys = issuer.keys.iter().filter(|key| key.is_secret() == is_secret);
-            listed(keys.map(TokenKey::as_str))
+            list_or_null(keys.map(TokenKey::as_str))
         };
         let url = |is_discovery: bool| {
             let url = issuer
@@ -180,7 +180,7 @@ pub(crate) fn to_json(issuers: &[Issuer]) -> Value {
             "bearer_token_file": issuer.fetch.bearer_token_file(),
             "claims": claims::to_json(&issuer.claims),
             "algorithm": issuer.algorithm,
-            "audience": listed(issuer.audiences.iter().map(String::as_str)),
+            "audience": list_or_null(issuer.audiences.iter().map(String::as_str)),
         })
     };
     issuers.iter().map(one).collect()

@@ -3,27 +3,27 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_PLACE, FILE, KEYS_URL, PEM, PUBLIC_KEY, TIMESTAMP,
-    TOKEN_SECRET,
+    CALLER, CLAIM_VALUE, CONSUMER, CREDENTIAL, CREDENTIAL_SOURCE, FILE, JWKS_URL, PEM, PUBLIC_KEY, TIMESTAMP,
+    JWT_SECRET,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    Boolean, ByName, Duration as Between, Either, Keys, List, ListOfKeys, Text, Words,
+use crate::schema::values::ValueType::{
+    Boolean, MapOf, Duration as Between, AnyOf, Object, List, ObjectList, Text, Enum,
 };
 
 pub(crate) static CONSUMERS: Settings = section(
     "consumer",
     &[
-        key("name", Text(&CONSUMER)).means("Unique name.").required(),
-        key("id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-ID`."),
-        key("custom_id", Text(&CONSUMER)).means("Sent upstream as `X-Consumer-Custom-ID`."),
-        key("groups", List(&Text(&CONSUMER))).means("Group memberships."),
-        key("keys", List(&Either(&[Text(&CREDENTIAL), Keys(&API_KEY)])))
-            .means("API key hashes from `weir keygen api-key`.")
+        key("name", Text(&CONSUMER)).doc("Unique name.").required(),
+        key("id", Text(&CONSUMER)).doc("Sent upstream as `X-Consumer-ID`."),
+        key("custom_id", Text(&CONSUMER)).doc("Sent upstream as `X-Consumer-Custom-ID`."),
+        key("groups", List(&Text(&CONSUMER))).doc("Group memberships."),
+        key("keys", List(&AnyOf(&[Text(&CREDENTIAL), Object(&API_KEY)])))
+            .doc("API key hashes from `weir keygen api-key`.")
             .one_per_line(),
-        key("basic", ByName(&Text(&CREDENTIAL)))
-            .means("Basic authentication: username to hash of `USERNAME:PASSWORD`."),
-        key("tokens", ListOfKeys(&ISSUER)).means(
+        key("basic", MapOf(&Text(&CREDENTIAL)))
+            .doc("Basic authentication: username to hash of `USERNAME:PASSWORD`."),
+        key("tokens", ObjectList(&ISSUER)).doc(
             "[JWT](authentication.md#jwt) issuers. Each needs `secret`, `public_key`, `jwks` or `discovery`.",
         ),
     ],
@@ -33,11 +33,11 @@ static API_KEY: Settings = section(
     "api_key",
     &[
         key("hash", Text(&CREDENTIAL))
-            .means("Hash of the key.")
+            .doc("Hash of the key.")
             .required(),
         key("expires", Text(&TIMESTAMP))
-            .means("Time from which the key is [rejected](authentication.md#expire-and-revoke-keys).")
-            .or_else("never"),
+            .doc("Time from which the key is [rejected](authentication.md#expire-and-revoke-keys).")
+            .default_doc("never"),
     ],
 );
 
@@ -45,27 +45,27 @@ static ISSUER: Settings = section(
     "token_issuer",
     &[
         key("issuer", Text(&CLAIM_VALUE))
-            .means("Unique `iss` claim. `{tenantid}` matches the `tid` claim.")
+            .doc("Unique `iss` claim. `{tenantid}` matches the `tid` claim.")
             .required(),
-        key("secret", List(&Text(&TOKEN_SECRET))).means("HMAC secret; list several for rotation."),
+        key("secret", List(&Text(&JWT_SECRET))).doc("HMAC secret; list several for rotation."),
         key("public_key", List(&Text(&PUBLIC_KEY)))
-            .means("Public key or certificate; list several for rotation."),
-        key("jwks", Text(&KEYS_URL)).means("JWKS URL."),
-        key("discovery", Either(&[Words(&["on"]), Text(&KEYS_URL)]))
-            .means("OIDC discovery document that names the JWKS; `on` derives its URL from `issuer`."),
+            .doc("Public key or certificate; list several for rotation."),
+        key("jwks", Text(&JWKS_URL)).doc("JWKS URL."),
+        key("discovery", AnyOf(&[Enum(&["on"]), Text(&JWKS_URL)]))
+            .doc("OIDC discovery document that names the JWKS; `on` derives its URL from `issuer`."),
         key("ca", Text(&PEM))
-            .means("CAs for `jwks` or `discovery`.")
-            .or_else("system CAs"),
+            .doc("CAs for `jwks` or `discovery`.")
+            .default_doc("system CAs"),
         key("bearer_token_file", Text(&FILE))
-            .means("Token sent to the `jwks` or `discovery` host; read for each fetch."),
-        key("algorithm", Words(ALGORITHMS))
-            .means("Only accepted signature algorithm.")
-            .or_else("any matching the keys"),
+            .doc("Token sent to the `jwks` or `discovery` host; read for each fetch."),
+        key("algorithm", Enum(ALGORITHMS))
+            .doc("Only accepted signature algorithm.")
+            .default_doc("any matching the keys"),
         key("audience", List(&Text(&CLAIM_VALUE)))
-            .means("Accepted `aud` claims.")
-            .or_else("all"),
-        key("claims", ByName(&List(&Text(&CLAIM_VALUE))))
-            .means("[Required claims](authentication.md#require-claims); other tokens get 401."),
+            .doc("Accepted `aud` claims.")
+            .default_doc("all"),
+        key("claims", MapOf(&List(&Text(&CLAIM_VALUE))))
+            .doc("[Required claims](authentication.md#require-claims); other tokens get 401."),
     ],
 );
 
@@ -76,36 +76,36 @@ pub(crate) const ALGORITHMS: &[&str] = &[
 ];
 
 pub(crate) static HIDE_CREDENTIALS: Setting<bool> = key("hide_credentials", Boolean)
-    .means("Remove credentials before forwarding.")
-    .or("false")
+    .doc("Remove credentials before forwarding.")
+    .default("false")
     .typed();
 
 pub(crate) static EACH_KIND: Setting<bool> = key("each_kind", Boolean)
-    .means(
+    .doc(
         "Require every credential type in `from` (JWT, API key, password). The last identifies the \
          consumer.",
     )
-    .or("false")
+    .default("false")
     .typed();
 
 pub(crate) static OPTIONS_PASS: Setting<bool> = key("options_pass", Boolean)
-    .means("Skip authentication for OPTIONS requests (CORS preflights).")
-    .or("false")
+    .doc("Skip authentication for OPTIONS requests (CORS preflights).")
+    .default("false")
     .typed();
 
 /// A year is what Kong allows.
 pub(crate) static LIFETIME_MAX: Setting<Option<Duration>> = key(
     "lifetime_max",
-    Either(&[Words(&["unlimited"]), Between("1s", "366days")]),
+    AnyOf(&[Enum(&["unlimited"]), Between("1s", "366days")]),
 )
-.means("Maximum remaining JWT lifetime. Setting it requires an `exp` claim.")
-.or("unlimited")
+.doc("Maximum remaining JWT lifetime. Setting it requires an `exp` claim.")
+.default("unlimited")
 .typed();
 
 /// RFC 7519 §4.1.4 allows "a few minutes".
 pub(crate) static LEEWAY: Setting<Duration> = key("leeway", Between("0s", "10m"))
-    .means("Clock skew tolerated for `nbf`, `exp` and `lifetime_max`.")
-    .or_else("60s for `nbf` only")
+    .doc("Clock skew tolerated for `nbf`, `exp` and `lifetime_max`.")
+    .default_doc("60s for `nbf` only")
     .typed();
 
 pub(crate) static AUTH: Settings = section(
@@ -113,41 +113,41 @@ pub(crate) static AUTH: Settings = section(
     &[
         key(
             "from",
-            List(&Either(&[
-                Words(&["bearer", "basic", "jwt"]),
-                Text(&CREDENTIAL_PLACE),
+            List(&AnyOf(&[
+                Enum(&["bearer", "basic", "jwt"]),
+                Text(&CREDENTIAL_SOURCE),
             ])),
         )
-        .means("Credential locations, in search order.")
-        .or("[header:x-api-key, bearer, basic]"),
+        .doc("Credential locations, in search order.")
+        .default("[header:x-api-key, bearer, basic]"),
         EACH_KIND.key,
         HIDE_CREDENTIALS.key,
         key("anonymous", Text(&CONSUMER))
-            .means("Consumer for unauthenticated requests, which otherwise get 401."),
+            .doc("Consumer for unauthenticated requests, which otherwise get 401."),
         key("allow", List(&Text(&CALLER)))
-            .means("ACL allowlist; others get 403.")
-            .or_else("all consumers"),
-        key("deny", List(&Text(&CALLER))).means("ACL denylist; overrides `allow`."),
+            .doc("ACL allowlist; others get 403.")
+            .default_doc("all consumers"),
+        key("deny", List(&Text(&CALLER))).doc("ACL denylist; overrides `allow`."),
         OPTIONS_PASS.key,
-        key("tokens", Keys(&TOKEN_TERMS)).means("[JWT](authentication.md#jwt) validation."),
+        key("tokens", Object(&JWT_OPTIONS)).doc("[JWT](authentication.md#jwt) validation."),
     ],
 );
 
-static TOKEN_TERMS: Settings = section(
+static JWT_OPTIONS: Settings = section(
     "token_terms",
     &[
         key("issuer_claim", Text(&CONSUMER))
-            .means("Claim, or else JWT header field, that names the issuer.")
-            .or("iss"),
+            .doc("Claim, or else JWT header field, that names the issuer.")
+            .default("iss"),
         key(
             "verify",
-            Either(&[Words(&["none"]), List(&Words(&["exp", "nbf"]))]),
+            AnyOf(&[Enum(&["none"]), List(&Enum(&["exp", "nbf"]))]),
         )
-        .means("Time claims to require and verify; others are ignored.")
-        .or_else("both, if present"),
+        .doc("Time claims to require and verify; others are ignored.")
+        .default_doc("both, if present"),
         LIFETIME_MAX.key,
         LEEWAY.key,
-        key("claims", ByName(&List(&Text(&CLAIM_VALUE))))
-            .means("[Required claims](authentication.md#require-claims); other valid tokens get 403."),
+        key("claims", MapOf(&List(&Text(&CLAIM_VALUE))))
+            .doc("[Required claims](authentication.md#require-claims); other valid tokens get 403."),
     ],
 );

@@ -3,17 +3,17 @@
 use serde_json::Value;
 use weir_auth::CredentialHash;
 
-use crate::text::scalars::{Wrong, reject_placeholder, shown, wrong};
+use crate::text::scalars::{BadValue, reject_placeholder, shown, fail};
 
 /// Longest name of a consumer, a group or a user in bytes: logs and headers repeat it.
 pub(super) const NAME_BYTES_MAX: usize = 128;
 
-pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, Wrong> {
+pub(super) fn credential_hash(text: &str) -> Result<CredentialHash, BadValue> {
     credential(text, None)
 }
 
 /// Reads the hash of an API key or of the password of `username`, or hashes the text after `plain:`. No message repeats `text`.
-pub(super) fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, Wrong> {
+pub(super) fn credential(text: &str, username: Option<&str>) -> Result<CredentialHash, BadValue> {
     if let Some(secret) = text.strip_prefix("plain:").filter(|secret| !secret.is_empty()) {
         reject_placeholder(secret)?;
         return Ok(match username {
@@ -21,8 +21,8 @@ pub(super) fn credential(text: &str, username: Option<&str>) -> Result<Credentia
             None => CredentialHash::of_key(secret.as_bytes()),
         });
     }
-    text.parse().or_else(|error: weir_auth::NoHash| {
-        wrong(
+    text.parse().or_else(|error: weir_auth::InvalidHash| {
+        fail(
             error.to_string(),
             "use `sha256:` and 64 hex digits; `weir keygen api-key` creates a key and its hash, or hashes \
              an existing key with --stdin",
@@ -31,13 +31,13 @@ pub(super) fn credential(text: &str, username: Option<&str>) -> Result<Credentia
 }
 
 /// Reads the name of a consumer, or an id.
-pub(crate) fn consumer_name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn consumer_name(text: &str) -> Result<String, BadValue> {
     let is_plain = !text.chars().any(char::is_control) && text.trim() == text;
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && is_plain {
         Ok(text.to_owned())
     } else {
         let problem = format!("`{}` is empty, too long or not a valid header value", shown(text));
-        wrong(
+        fail(
             problem,
             format!("use 1 to {NAME_BYTES_MAX} bytes without control characters or surrounding spaces"),
         )
@@ -45,9 +45,9 @@ pub(crate) fn consumer_name(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads the name of a group. Upstreams get them in one list.
-pub(crate) fn group_name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn group_name(text: &str) -> Result<String, BadValue> {
     match text.contains(',') {
-        true => wrong(
+        true => fail(
             format!("group name `{}` contains a comma", shown(text)),
             "remove the comma, which separates groups in headers",
         ),
@@ -56,7 +56,7 @@ pub(crate) fn group_name(text: &str) -> Result<String, Wrong> {
 }
 
 /// Texts as a file would list them; null for none.
-pub(super) fn listed<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
+pub(super) fn list_or_null<T: Into<Value>>(texts: impl Iterator<Item = T>) -> Value {
     let texts: Vec<Value> = texts.map(Into::into).collect();
     Some(texts).filter(|texts| !texts.is_empty()).into()
 }

@@ -8,15 +8,15 @@ use weir_rules::{CountBy, Limit, Period, Rule, SyncMode, WindowLimit};
 
 use super::ratelimit as keys;
 use crate::Config;
-use crate::diagnostics::error::{At, Report, did_you_mean};
+use crate::diagnostics::error::{Location, ErrorCollector, did_you_mean};
 use crate::model::ratelimit::{DescriptorConfig, DescriptorLimit, DescriptorOptions, DomainConfig};
 use crate::model::replication::BoundedConfig;
-use crate::schema::section_reader::{Found, Section};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::rules::bounded_mode::check_windows as check_bounded;
 use crate::sections::rules::windows::check_windows;
 use crate::sections::syntax::{sync_mode, window_limit};
 use crate::text::format::period_text;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 
 /// Longest domain, key or value in bytes: such a text is part of a rule's name, which operators read.
 const TEXT_BYTES_MAX: usize = 256;
@@ -69,7 +69,7 @@ impl DomainConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn escape(text: &str) -> String {
-        escaped(text)
+        percent_encode(text)
     }
 
     /// As a file would say it.
@@ -94,22 +94,22 @@ impl Config {
 }
 
 /// Reads all domains.
-pub(crate) fn domains(
+pub(crate) fn read_domains(
     section: &mut Section<'_>,
     modes: (SyncMode, &BoundedConfig),
-    report: &Report,
+    report: &ErrorCollector,
 ) -> Vec<DomainConfig> {
     let mut names = HashMap::new();
     let mut domains = Vec::new();
     for mut section in section.sections("domains") {
         section.require("domain", "set it to the domain that callers send");
         let name = section.value("domain", plain_text);
-        let path = name.as_ref().map_or(String::new(), |name| escaped(&name.value));
+        let path = name.as_ref().map_or(String::new(), |name| percent_encode(&name.value));
         if let Some(name) = &name {
-            unique(&mut names, name.value.clone(), &name.at, "domain", report);
+            check_unique(&mut names, name.value.clone(), &name.at, "domain", report);
         }
-        let reader = Reader { modes, report };
-        let descriptors = reader.level(&mut section, &path);
+        let reader = DescriptorReader { modes, report };
+        let descriptors = reader.read_children(&mut section, &path);
         section.finish();
         domains.extend(name.map(|name| DomainConfig {
             name: name.value,
@@ -119,37 +119,37 @@ pub(crate) fn domains(
     domains
 }
 
-struct Reader<'r> {
+struct DescriptorReader<'r> {
     modes: (SyncMode, &'r BoundedConfig),
-    report: &'r Report,
+    report: &'r ErrorCollector,
 }
 
-impl Reader<'_> {
+impl DescriptorReader<'_> {
     /// Reads what may stand at one place. The nesting of files is bounded, and so is this recursion.
-    fn level(&self, section: &mut Section<'_>, path: &str) -> Vec<DescriptorConfig> {
+    fn read_children(&self, section: &mut Section<'_>, path: &str) -> Vec<DescriptorConfig> {
         let mut known = HashMap::new();
         let mut level = Vec::new();
         for section in section.sections("descriptors") {
             let at = section.at.clone();
-            let Some(descriptor) = self.descriptor(section, path) else {
+            let Some(descriptor) = self.read_descriptor(section, path) else {
                 continue;
             };
             let entry = (descriptor.key.clone(), descriptor.value.clone());
-            unique(&mut known, entry, &at, "descriptor", self.report);
+            check_unique(&mut known, entry, &at, "descriptor", self.report);
             level.push(descriptor);
         }
         level
     }
 
-    fn descriptor(&self, mut section: Section<'_>, path: &str) -> Option<DescriptorConfig> {
+    fn read_descriptor(&self, mut section: Section<'_>, path: &str) -> Option<DescriptorConfig> {
         section.require("key", "set the descriptor entry key, such as `remote_address`");
         let key = section.value("key", plain_text);
         let value = section.optional_value("value", plain_text);
         let path = key.as_ref().map_or(path.to_owned(), |key| {
             let value = value
                 .as_ref()
-                .map_or(String::new(), |value| format!("={}", escaped(value)));
-            format!("{path}/{}{value}", escaped(&key.value))
+                .map_or(String::new(), |value| format!("={}", percent_encode(value)));
+            format!("{path}/{}{value}", percent_encode(&key.value))
         });
         let mut replaces = Vec::new();
         let limit = self.limit(&mut section, &path, &mut replaces);
@@ -166,10 +166,10 @@ impl Reader<'_> {
             section.reject("value", problem, remedy);
         }
         // What it says is about metrics of that service.
-        section.expect_key("detailed_metric");
-        section.expect_key("value_to_metric");
-        section.expect_key("metadata");
-        let descriptors = self.level(&mut section, &path);
+        section.allow_key("detailed_metric");
+        section.allow_key("value_to_metric");
+        section.allow_key("metadata");
+        let descriptors = self.read_children(&mut section, &path);
         section.finish();
         Some(DescriptorConfig {
             key: key?.value,
@@ -193,13 +193,13 @@ impl Reader<'_> {
         let mode = section.value("mode", sync_mode);
         let name = section.optional_value("name", plain_text);
         let rate_limit = section.has("rate_limit").then(|| section.section("rate_limit"));
-        section.expect_key("rate_limit");
-        let written = section.has("windows");
+        section.allow_key("rate_limit");
+        let has_windows = section.has("windows");
         let mode_value = mode.as_ref().map(|found| found.value);
-        let limit = match (written, rate_limit) {
+        let limit = match (has_windows, rate_limit) {
             (true, Some(rate_limit)) => {
                 let problem = "`windows` and `rate_limit` are mutually exclusive";
-                self.report.wrong(&rate_limit.at, problem, "remove one of them");
+                self.report.error(&rate_limit.at, problem, "remove one of them");
                 return None;
             }
             (true, None) => {
@@ -215,7 +215,7 @@ impl Reader<'_> {
         if let (Some(mode), false) = (&mode, matches!(limit, DescriptorLimit::Rule { .. })) {
             let problem = format!("`mode` has no effect because {} has no limit", at.key);
             self.report
-                .wrong(&mode.at, problem, "add a limit, such as `windows: [5/minute]`");
+                .error(&mode.at, problem, "add a limit, such as `windows: [5/minute]`");
         }
         Some(limit)
     }
@@ -237,9 +237,9 @@ impl Reader<'_> {
         if unlimited.is_some_and(|found| found.value) {
             for key in ["unit", "requests_per_unit"] {
                 if section.has(key) {
-                    let at = section.at_of(key);
+                    let at = section.locate(key);
                     let problem = "cannot be combined with `unlimited`";
-                    self.report.wrong(&at, problem, "remove this key or `unlimited`");
+                    self.report.error(&at, problem, "remove this key or `unlimited`");
                 }
             }
             section.finish();
@@ -254,7 +254,7 @@ impl Reader<'_> {
             return Some(DescriptorLimit::Nothing { period, name });
         };
         let value = WindowLimit { limit, period };
-        Some(self.rule(path, &[Found { value, at }], mode, name))
+        Some(self.rule(path, &[Spanned { value, at }], mode, name))
     }
 
     fn replaces(&self, rate_limit: &mut Section<'_>, own_name: Option<&str>) -> Vec<String> {
@@ -264,7 +264,7 @@ impl Reader<'_> {
             match section.value("name", plain_text) {
                 Some(found) if Some(found.value.as_str()) == own_name => {
                     self.report
-                        .wrong(&found.at, "a limit cannot replace itself", "remove this entry");
+                        .error(&found.at, "a limit cannot replace itself", "remove this entry");
                 }
                 found => names.extend(found.map(|found| found.value)),
             }
@@ -276,7 +276,7 @@ impl Reader<'_> {
     fn rule(
         &self,
         path: &str,
-        windows: &[Found<WindowLimit>],
+        windows: &[Spanned<WindowLimit>],
         mode: Option<SyncMode>,
         name: Option<String>,
     ) -> DescriptorLimit {
@@ -291,24 +291,24 @@ impl Reader<'_> {
 }
 
 /// Reports what is there already.
-fn unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, At>, key: K, at: &At, kind: &str, report: &Report) {
+fn check_unique<K: std::hash::Hash + Eq>(known: &mut HashMap<K, Location>, key: K, at: &Location, kind: &str, report: &ErrorCollector) {
     if let Some(first) = known.get(&key) {
         let problem = format!(
             "duplicate {kind}, first defined by {} at {}",
             first.key, first.origin
         );
-        report.wrong(at, problem, "remove one of them");
+        report.error(at, problem, "remove one of them");
     } else {
         known.insert(key, at.clone());
     }
 }
 
 /// Reads a domain, a key, a value or a name.
-fn plain_text(text: &str) -> Result<String, Wrong> {
+fn plain_text(text: &str) -> Result<String, BadValue> {
     if (1..=TEXT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control) {
         Ok(text.to_owned())
     } else {
-        wrong(
+        fail(
             format!(
                 "`{}` is empty, too long or contains control characters",
                 shown(text)
@@ -319,7 +319,7 @@ fn plain_text(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads a unit of time, in any case.
-fn unit(text: &str) -> Result<Period, Wrong> {
+fn unit(text: &str) -> Result<Period, BadValue> {
     const UNITS: [&str; 7] = ["second", "minute", "hour", "day", "week", "month", "year"];
     let lower = text.to_ascii_lowercase();
     if !UNITS.contains(&lower.as_str()) {
@@ -327,12 +327,12 @@ fn unit(text: &str) -> Result<Period, Wrong> {
         if remedy.is_empty() {
             remedy = format!("use {}", UNITS.join(", "));
         }
-        return wrong(format!("unknown unit `{}`", shown(text)), remedy);
+        return fail(format!("unknown unit `{}`", shown(text)), remedy);
     }
     let period = if lower == "week" { "7d" } else { lower.as_str() };
     period
         .parse()
-        .or_else(|error: weir_rules::RuleError| wrong(error.to_string(), ""))
+        .or_else(|error: weir_rules::RuleError| fail(error.to_string(), ""))
 }
 
 fn unit_text(period: Period) -> String {
@@ -343,7 +343,7 @@ fn unit_text(period: Period) -> String {
 }
 
 /// `text` without what separates the parts of a rule's name, or makes it hard to read: percent-encoded, as in a URL.
-fn escaped(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.:*@".contains(&byte) {

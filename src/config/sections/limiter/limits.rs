@@ -1,76 +1,76 @@
 //! The section `limits`: settings shared by all rules.
 
 use serde_json::json;
-use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, Overflow};
+use weir_rules::{HeaderSettings, HeaderStyle, IpPrefixes, OverflowPolicy};
 
 use super::snapshot::{self, SNAPSHOT};
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::model::limits::{LimitsConfig, SnapshotConfig, TableSizeOrigin};
-use crate::schema::forms::WHO;
+use crate::schema::forms::SELECTOR;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Bytes, Integer, Keys, List, Text, Words};
-use crate::sections::rules::json::listed;
-use crate::sections::rules::selectors::{Everywhere, everywhere};
-use crate::sections::syntax::{overflow, rule_text};
+use crate::schema::values::ValueType::{Boolean, Bytes, Integer, Object, List, Text, Enum};
+use crate::sections::rules::json::selectors_json;
+use crate::sections::rules::selectors::{GlobalSelectors, read_global};
+use crate::sections::syntax::{overflow, parse_rule};
 
 pub(crate) static MAX_KEYS: Setting<u32> = key("max_keys", Integer(1024, 100_000_000))
-    .means(
+    .doc(
         "Maximum counters in memory, for the clients of the whole cluster. The default is lowered to one per KiB of \
          the [memory budget](http.md#memory-budget). See [capacity](scaling.md#clients).",
     )
     // A million clients are about 250 MB of counters, which a gateway node has.
-    .or("1000000")
+    .default("1000000")
     .flag("--max-keys", "N")
     .help("Maximum number of counters in memory, 1024 to 100000000")
     .value(|config| json!(config.limits.max_keys))
-    .until_restart()
+    .needs_restart()
     .typed();
 
-static HEADERS: Setting<HeaderStyle> = key("headers", Words(&["kong", "ietf", "both", "none"]))
-    .means("Style of [rate limit headers](limits.md#rate-limit-headers).")
-    .or("kong")
+static HEADERS: Setting<HeaderStyle> = key("headers", Enum(&["kong", "ietf", "both", "none"]))
+    .doc("Style of [rate limit headers](limits.md#rate-limit-headers).")
+    .default("kong")
     .value(|config| config.limits.headers.style.to_string().into())
-    .read_by(rule_text);
+    .parse_with(parse_rule);
 
 static HIDE_HEADERS: Setting<bool> = key("hide_headers", Boolean)
-    .means("Omit rate limit headers, including `Retry-After`.")
-    .or("false")
+    .doc("Omit rate limit headers, including `Retry-After`.")
+    .default("false")
     .flag("--hide-headers", "BOOL")
     .help("Omit all rate limit headers from responses, including Retry-After")
     .value(|config| json!(config.limits.headers.hidden))
     .typed();
 
 static EXPLAIN_DENIALS: Setting<bool> = key("explain_denials", Boolean)
-    .means("Return the [denial reason](limits.md#denial-reasons) in `X-Weir-Denied`.")
-    .or("false")
+    .doc("Return the [denial reason](limits.md#denial-reasons) in `X-Weir-Denied`.")
+    .default("false")
     .value(|config| json!(config.limits.headers.explains_denials))
     .typed();
 
-static OVERFLOW: Setting<Overflow> = key("overflow", Words(&["deny", "allow"]))
-    .means(
+static OVERFLOW: Setting<OverflowPolicy> = key("overflow", Enum(&["deny", "allow"]))
+    .doc(
         "Handling of new clients under bounded rules once `max_keys` is reached. `deny` keeps the \
          guarantee; `allow` admits them uncounted. Other modes evict counters.",
     )
-    .or("deny")
+    .default("deny")
     .value(|config| json!(config.limits.overflow))
-    .read_by(overflow);
+    .parse_with(overflow);
 
 static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
-    .means("IPv4 prefix length that identifies a client.")
-    .or("32")
+    .doc("IPv4 prefix length that identifies a client.")
+    .default("32")
     .value(|config| json!(config.limits.ip_prefixes.v4))
     .typed();
 
 static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
-    .means("IPv6 [prefix length](client-ip.md#ipv6-and-cidr-prefixes) that identifies a client.")
-    .or("64")
+    .doc("IPv6 [prefix length](client-ip.md#ipv6-and-cidr-prefixes) that identifies a client.")
+    .default("64")
     .value(|config| json!(config.limits.ip_prefixes.v6))
     .typed();
 
 static NAME_BYTES: Setting<usize> = key("name_bytes", Bytes(0, 1024))
-    .means("Bytes of each client identifier shown in the admin API, access log and traces. Use 0 if identifiers are secrets.")
-    .or("128")
+    .doc("Bytes of each client identifier shown in the admin API, access log and traces. Use 0 if identifiers are secrets.")
+    .default("128")
     .value(|config| json!(config.limits.name_bytes))
     .typed();
 
@@ -82,27 +82,27 @@ pub(crate) static LIMITS: Settings = section(
         HIDE_HEADERS.key,
         EXPLAIN_DENIALS.key,
         OVERFLOW.key,
-        key("snapshot", Keys(&SNAPSHOT))
-            .means(
+        key("snapshot", Object(&SNAPSHOT))
+            .doc(
                 "[Persist counters](limits.md#persist-quotas-with-snapshots) with windows of an hour or \
                  more across full cluster restarts.",
             )
             .value(|config| json!(config.limits.snapshot.as_ref().map(SnapshotConfig::to_json)))
-            .until_restart(),
+            .needs_restart(),
         IPV4_PREFIX.key,
         IPV6_PREFIX.key,
         NAME_BYTES.key,
-        key("exempt", List(&Text(&WHO)))
-            .means("Clients [exempt](limits.md#exemptions) from all rules.")
-            .value(|config| listed(&config.limits.exempt)),
-        key("deny", List(&Text(&WHO)))
-            .means("Clients rejected with 403 on all routes.")
-            .value(|config| listed(&config.limits.deny)),
+        key("exempt", List(&Text(&SELECTOR)))
+            .doc("Clients [exempt](limits.md#exemptions) from all rules.")
+            .value(|config| selectors_json(&config.limits.exempt)),
+        key("deny", List(&Text(&SELECTOR)))
+            .doc("Clients rejected with 403 on all routes.")
+            .value(|config| selectors_json(&config.limits.deny)),
     ],
 );
 
 /// Reads all but the rules, and whom all of them concern, whose names are yet to be checked.
-pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Everywhere, TableSizeOrigin) {
+pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (LimitsConfig, GlobalSelectors, TableSizeOrigin) {
     let mut section = root.section("limits");
     let limits = LimitsConfig {
         max_keys: section.read(&MAX_KEYS),
@@ -122,8 +122,8 @@ pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (LimitsConfig, Ev
         deny: Vec::new(),
         rules: Vec::new(),
     };
-    let everywhere = everywhere(&mut section, report);
+    let global = read_global(&mut section, report);
     let is_written = section.has("max_keys");
     section.finish();
-    (limits, everywhere, TableSizeOrigin { is_written })
+    (limits, global, TableSizeOrigin { is_explicit: is_written })
 }

@@ -5,26 +5,26 @@ use std::time::Duration;
 
 use weir_rules::SyncMode;
 
-use crate::diagnostics::error::{At, Report};
-use crate::model::limits::{KEPT_WINDOW_MIN, LimitsConfig, SnapshotConfig};
+use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::model::limits::{SNAPSHOT_WINDOW_MIN, LimitsConfig, SnapshotConfig};
 use crate::model::replication::SyncConfig;
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Duration as Between, Text};
+use crate::schema::values::ValueType::{Duration as Between, Text};
 use crate::sections::syntax::path;
 
 static PATH: Setting<PathBuf> = key("path", Text(&FILE))
-    .means("Snapshot file; one per node.")
+    .doc("Snapshot file; one per node.")
     .required()
     .flag("--snapshot", "FILE")
     .help("Snapshot file that persists long-window counters across a full cluster restart; one per node")
-    .read_by(path);
+    .parse_with(path);
 
 static INTERVAL: Setting<Duration> = key("interval", Between("1s", "1day"))
-    .means("Write interval. Also written at shutdown.")
+    .doc("Write interval. Also written at shutdown.")
     // What a power cut may forget of a day's quota; writing a million counts takes a second of a disk.
-    .or("1m")
+    .default("1m")
     .typed();
 
 pub(crate) static SNAPSHOT: Settings = section("snapshot", &[PATH.key, INTERVAL.key]);
@@ -47,14 +47,14 @@ pub(crate) fn read(limits: &mut Section<'_>) -> Option<SnapshotConfig> {
 
 /// Refuses what would not be kept. Counts that peers were told are those of a replica that is gone, and a node in local mode
 /// goes by its own.
-pub(crate) fn check(at: &At, limits: &LimitsConfig, sync: &SyncConfig, report: &Report) {
+pub(crate) fn check(at: &Location, limits: &LimitsConfig, sync: &SyncConfig, report: &ErrorCollector) {
     if limits.snapshot.is_none() || !sync.audit {
         return;
     }
     let is_lost = limits.rules.iter().find(|rule| {
         let mut windows = rule.counted_windows();
         rule.mode.unwrap_or(sync.mode) == SyncMode::Local
-            && windows.any(|window| window.period.nominal() >= KEPT_WINDOW_MIN)
+            && windows.any(|window| window.period.nominal() >= SNAPSHOT_WINDOW_MIN)
     });
     if let Some(rule) = is_lost {
         let problem = format!(
@@ -62,7 +62,7 @@ pub(crate) fn check(at: &At, limits: &LimitsConfig, sync: &SyncConfig, report: &
              `sync.audit` enabled",
             rule.name
         );
-        report.wrong(
+        report.error(
             at,
             problem,
             "disable snapshots or `sync.audit`, or set `mode: gossip` on the rule",

@@ -7,10 +7,10 @@ use crate::model::observability::{AccessLogConfig, AccessLogFormat, AccessLogPat
 use crate::schema::forms::FILE;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Bytes, Either, Share, Text, Words};
-use crate::schema::values::share;
+use crate::schema::values::ValueType::{Bytes, AnyOf, Fraction, Text, Enum};
+use crate::schema::values::fraction;
 use crate::sections::syntax::path;
-use crate::text::scalars::{Wrong, shown, word, wrong};
+use crate::text::scalars::{BadValue, shown, on_off, fail};
 
 const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("off", None),
@@ -18,28 +18,28 @@ const FORMATS: [(&str, Option<AccessLogFormat>); 3] = [
     ("text", Some(AccessLogFormat::Text)),
 ];
 
-static FORMAT: Setting<Option<AccessLogFormat>> = key("format", Words(&["off", "json", "text"]))
-    .means("[Access log](access-log.md) format. Entries are written when the response ends.")
-    .or("off")
+static FORMAT: Setting<Option<AccessLogFormat>> = key("format", Enum(&["off", "json", "text"]))
+    .doc("[Access log](access-log.md) format. Entries are written when the response ends.")
+    .default("off")
     .value(|config| format_name(config.access_log.format).into())
-    .read_by(format);
+    .parse_with(format);
 
-static PATH: Setting<AccessLogPath> = key("path", Either(&[Words(&["stdout", "stderr"]), Text(&FILE)]))
-    .means("Destination. Files are appended to.")
-    .or("stdout")
+static PATH: Setting<AccessLogPath> = key("path", AnyOf(&[Enum(&["stdout", "stderr"]), Text(&FILE)]))
+    .doc("Destination. Files are appended to.")
+    .default("stdout")
     .value(|config| config.access_log.path.to_string().into())
-    .read_by(destination);
+    .parse_with(destination);
 
-static SAMPLE: Setting<u32> = key("sample", Share(1, 1000))
-    .means("Fraction of requests logged.")
-    .or("1")
-    .value(|config| share(config.access_log.sample_permille).into())
+static SAMPLE: Setting<u32> = key("sample", Fraction(1, 1000))
+    .doc("Fraction of requests logged.")
+    .default("1")
+    .value(|config| fraction(config.access_log.sample_permille).into())
     .typed();
 
 static TEXT_BYTES: Setting<usize> = key("text_bytes", Bytes(0, 16_384))
-    .means("Maximum logged length of host, path, user agent and referer. 0 omits them.")
+    .doc("Maximum logged length of host, path, user agent and referer. 0 omits them.")
     // Most addresses and names of browsers fit, and a flood of long ones fills no disk.
-    .or("1024")
+    .default("1024")
     .value(|config| json!(config.access_log.text_bytes))
     .typed();
 
@@ -59,22 +59,22 @@ pub(crate) fn read(root: &mut Section<'_>) -> AccessLogConfig {
     config
 }
 
-pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, Wrong> {
+pub(crate) fn format(text: &str) -> Result<Option<AccessLogFormat>, BadValue> {
     let names = FORMATS.map(|(name, _)| name);
-    let known = FORMATS.iter().find(|(name, _)| *name == word(text));
+    let known = FORMATS.iter().find(|(name, _)| *name == on_off(text));
     known.map_or_else(
         || {
             let mut remedy = did_you_mean(text, names);
             if remedy.is_empty() {
                 remedy = format!("use one of {}", names.join(", "));
             }
-            wrong(format!("unknown access log format `{}`", shown(text)), remedy)
+            fail(format!("unknown access log format `{}`", shown(text)), remedy)
         },
         |(_, format)| Ok(*format),
     )
 }
 
-fn destination(text: &str) -> Result<AccessLogPath, Wrong> {
+fn destination(text: &str) -> Result<AccessLogPath, BadValue> {
     match text {
         "stdout" => Ok(AccessLogPath::Stdout),
         "stderr" => Ok(AccessLogPath::Stderr),

@@ -6,31 +6,31 @@ use crate::model::observability::LogConfig;
 use crate::schema::forms::LOG_FILTER;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Text};
+use crate::schema::values::ValueType::{Boolean, Text};
 use crate::sections::syntax::log_filter;
 
 static FILTER: Setting<String> = key("filter", Text(&LOG_FILTER))
-    .means(
+    .doc(
         "Log level (`error`, `warn`, `info`, `debug`, `off`) or per-target levels (`info,weir=debug`). \
          `warning` is treated as `warn`, and `trace` as `debug`.",
     )
     // Starts, stops and what goes wrong; requests are not logged at this level.
-    .or("info")
+    .default("info")
     .flag("--log", "FILTER")
     .help(
         "Log level (error, warn, info, debug, off) or per-target levels such as `info,weir=debug`; trace \
          is treated as debug",
     )
     .value(|config| json!(config.log.filter))
-    .read_by(log_filter);
+    .parse_with(log_filter);
 
 static JSON: Setting<bool> = key("json", Boolean)
-    .means("Log JSON lines.")
-    .or("false")
+    .doc("Log JSON lines.")
+    .default("false")
     .flag("--log-json", "BOOL")
     .help("Write logs as JSON, one object per line")
     .value(|config| json!(config.log.json))
-    .until_restart()
+    .needs_restart()
     .typed();
 
 pub(crate) static LOG: Settings = section("log", &[FILTER.key, JSON.key]);

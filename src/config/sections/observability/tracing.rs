@@ -3,27 +3,27 @@
 use serde_json::json;
 
 use crate::model::observability::TracingConfig;
-use crate::schema::forms::COLLECTOR;
+use crate::schema::forms::COLLECTOR_URL;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Share, Text};
-use crate::schema::values::share;
+use crate::schema::values::ValueType::{Fraction, Text};
+use crate::schema::values::fraction;
 use crate::sections::syntax::target;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 
-static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR))
-    .means(
+static ENDPOINT: Setting<String> = key("endpoint", Text(&COLLECTOR_URL))
+    .doc(
         "[OpenTelemetry](monitoring.md#opentelemetry-tracing) collector (OTLP/HTTP), such as \
          `http://127.0.0.1:4318`.",
     )
-    .or_else("disabled")
+    .default_doc("disabled")
     .value(|config| json!(config.tracing.endpoint))
-    .read_by(collector);
+    .parse_with(parse_collector_url);
 
-static SAMPLE: Setting<u32> = key("sample", Share(0, 1000))
-    .means("Sampling ratio. A trusted proxy's sampling decision takes precedence.")
-    .or("0.01")
-    .value(|config| share(config.tracing.sample_permille).into())
+static SAMPLE: Setting<u32> = key("sample", Fraction(0, 1000))
+    .doc("Sampling ratio. A trusted proxy's sampling decision takes precedence.")
+    .default("0.01")
+    .value(|config| fraction(config.tracing.sample_permille).into())
     .typed();
 
 pub(crate) static TRACING: Settings = section("tracing", &[ENDPOINT.key, SAMPLE.key]);
@@ -39,10 +39,10 @@ pub(crate) fn read(root: &mut Section<'_>) -> TracingConfig {
     config
 }
 
-fn collector(text: &str) -> Result<String, Wrong> {
+fn parse_collector_url(text: &str) -> Result<String, BadValue> {
     if target(text)?.tls {
         let problem = format!("cannot export spans to `{}`: TLS is not supported", shown(text));
-        return wrong(
+        return fail(
             problem,
             "export to a local OpenTelemetry collector over `http://`",
         );

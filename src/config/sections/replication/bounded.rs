@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use serde_json::json;
-use weir_rules::{WithoutShare, token_wait};
+use weir_rules::{NoSharePolicy, token_wait};
 
-use crate::diagnostics::error::{Report, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::replication::{BoundedConfig, ClusterConfig, SyncConfig};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Duration as Between, Either, Integer, Words};
+use crate::schema::values::ValueType::{Boolean, Duration as Between, AnyOf, Integer, Enum};
 use crate::text::format::{text, text_or};
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 
 impl BoundedConfig {
     /// Returns the longest wait for tokens while the slowest peer has this round-trip time.
@@ -26,24 +26,24 @@ impl BoundedConfig {
 }
 
 static SKEW: Setting<Duration> = key("skew", Between("1ms", "1h"))
-    .means(
+    .doc(
         "Maximum clock skew that the guarantee assumes; at most `sync.max_clock_skew`. A starting node \
          waits this long for its first tokens.",
     )
-    .or_else("`1s`, capped at `sync.max_clock_skew`")
+    .default_doc("`1s`, capped at `sync.max_clock_skew`")
     .value(|config| text(config.bounded.skew).into())
     .typed();
 
 /// Many times what NTP lets clocks differ by. A node that starts waits this long for its first share.
-const SKEW_UNLESS_LESS: Duration = Duration::from_secs(1);
+const DEFAULT_SKEW: Duration = Duration::from_secs(1);
 
-static WAIT: Setting<Option<Duration>> = key("wait", Either(&[Words(&["auto"]), Between("0s", "10s")]))
-    .means(
+static WAIT: Setting<Option<Duration>> = key("wait", AnyOf(&[Enum(&["auto"]), Between("0s", "10s")]))
+    .doc(
         "Maximum wait for tokens from peers; `0s` disables waiting. `auto` is 20 ms plus four round trips to the \
          slowest peer, at most 2 s. Ends early if no node has tokens. The queue holds 256 requests per counter, \
          4,096 in total; more are denied.",
     )
-    .or("auto")
+    .default("auto")
     .value(|config| {
         let bounded = &config.bounded;
         text_or((!bounded.wait_follows_round_trip).then_some(bounded.wait), "auto")
@@ -54,58 +54,58 @@ static WAIT: Setting<Option<Duration>> = key("wait", Either(&[Words(&["auto"]), 
 const WAIT_BASE: Duration = Duration::from_millis(20);
 
 static MIN_ROSTER: Setting<u32> = key("min_roster", Integer(1, 1000))
-    .means(
+    .doc(
         "Members required to bootstrap a cluster. Set it on every node to a majority of the maximum \
          cluster size; a roster holds at most 256. Set it explicitly if a seed hostname is the node \
          itself. With `cluster.dns`, a node bootstraps alone only if DNS lists no other node.",
     )
-    .or_else("majority of this node, `cluster.seeds` and `cluster.dns` results")
+    .default_doc("majority of this node, `cluster.seeds` and `cluster.dns` results")
     // Where DNS has a say, there is no number yet.
     .value(|config| json!((!config.bounded.min_roster_by_dns).then_some(config.bounded.min_roster)))
     .typed();
 
 static FORGET_AFTER: Setting<Option<Duration>> = key(
     "forget_after",
-    Either(&[Words(&["never"]), Between("1m", "30days")]),
+    AnyOf(&[Enum(&["never"]), Between("1m", "30days")]),
 )
-.means(
+.doc(
     "Time until an unreachable member and its share are removed. The guarantee then assumes that no \
      partition lasts longer.",
 )
-.or("never")
+.default("never")
 .value(|config| text_or(config.bounded.forget_after, "never"))
 .typed();
 
 static STRICT_START: Setting<bool> = key("strict_start", Boolean)
-    .means(
+    .doc(
         "With `min_roster: 1`, make the first node wait for the next window. Otherwise it may reuse \
          tokens spent before a crash.",
     )
-    .or("false")
+    .default("false")
     .value(|config| json!(config.bounded.strict_start))
     .typed();
 
-static WHEN_WITHOUT_SHARE: Setting<WithoutShare> = key("when_without_share", Words(WITHOUT_SHARE_WORDS))
-    .means(
+static WHEN_WITHOUT_SHARE: Setting<NoSharePolicy> = key("when_without_share", Enum(WITHOUT_SHARE_VALUES))
+    .doc(
         "Behavior when the node has no share of a window and gets no tokens from peers. `gossip` and \
          `local` fail open, suspending the guarantee.",
     )
-    .or("deny")
+    .default("deny")
     .value(|config| config.bounded.when_without_share.to_string().into())
-    .read_by(without_share);
+    .parse_with(without_share);
 
 static ALLOW_LONG_WINDOWS: Setting<bool> = key("allow_long_windows", Boolean)
-    .means("Allow windows over one hour. A crashed node's tokens are lost until the window ends.")
-    .or("false")
+    .doc("Allow windows over one hour. A crashed node's tokens are lost until the window ends.")
+    .default("false")
     .value(|config| json!(config.bounded.allow_long_windows))
     .typed();
 
 static RETIRE_ON_RESTART: Setting<bool> = key("retire_on_restart", Boolean)
-    .means(
+    .doc(
         "Assume that the previous process has stopped when a node ID reappears at a different gossip \
          address. Safe only if the platform guarantees it, as StatefulSets do.",
     )
-    .or("false")
+    .default("false")
     .value(|config| json!(config.bounded.retire_on_restart))
     .typed();
 
@@ -128,7 +128,7 @@ pub(crate) fn read(
     root: &mut Section<'_>,
     cluster: &ClusterConfig,
     sync: &SyncConfig,
-    report: &Report,
+    report: &ErrorCollector,
 ) -> BoundedConfig {
     let mut section = root.section("bounded");
     let skew = section.find(&SKEW);
@@ -138,16 +138,16 @@ pub(crate) fn read(
             text(found.value),
             text(sync.max_clock_skew)
         );
-        report.wrong(&found.at, problem, "lower it, or raise `sync.max_clock_skew`");
+        report.error(&found.at, problem, "lower it, or raise `sync.max_clock_skew`");
     }
     let wait = section.read(&WAIT);
     let min_roster = section.find(&MIN_ROSTER);
     let bounded = BoundedConfig {
-        skew: skew.map_or(SKEW_UNLESS_LESS.min(sync.max_clock_skew), |found| found.value),
+        skew: skew.map_or(DEFAULT_SKEW.min(sync.max_clock_skew), |found| found.value),
         wait: wait.unwrap_or(WAIT_BASE),
         wait_follows_round_trip: wait.is_none(),
         min_roster_by_dns: min_roster.is_none() && !cluster.dns.is_empty(),
-        min_roster: min_roster.map_or_else(|| majority(cluster), |found| found.value),
+        min_roster: min_roster.map_or_else(|| seed_majority(cluster), |found| found.value),
         forget_after: section.read(&FORGET_AFTER),
         strict_start: section.read(&STRICT_START),
         when_without_share: section.read(&WHEN_WITHOUT_SHARE),
@@ -159,7 +159,7 @@ pub(crate) fn read(
 }
 
 /// A majority of this node and its seeds, among which it may be itself.
-fn majority(cluster: &ClusterConfig) -> u32 {
+fn seed_majority(cluster: &ClusterConfig) -> u32 {
     let own = cluster.advertise.unwrap_or(cluster.gossip).to_string();
     let others = cluster.seeds.iter().filter(|seed| **seed != own).count();
     let members = u32::try_from(others + 1).unwrap_or(u32::MAX);
@@ -167,20 +167,20 @@ fn majority(cluster: &ClusterConfig) -> u32 {
 }
 
 /// What a node without a share may do, of rules as well.
-pub(crate) const WITHOUT_SHARE_WORDS: &[&str] = &["deny", "gossip", "local"];
+pub(crate) const WITHOUT_SHARE_VALUES: &[&str] = &["deny", "gossip", "local"];
 
 /// Reads what a node without a share does.
-pub(crate) fn without_share(text: &str) -> Result<WithoutShare, Wrong> {
-    let known = [WithoutShare::Deny, WithoutShare::Gossip, WithoutShare::Local];
+pub(crate) fn without_share(text: &str) -> Result<NoSharePolicy, BadValue> {
+    let known = [NoSharePolicy::Deny, NoSharePolicy::Gossip, NoSharePolicy::Local];
     let known = known.into_iter().find(|known| known.to_string() == text);
     known.map_or_else(
         || {
-            wrong(
+            fail(
                 format!(
                     "invalid value `{}`: expected `deny`, `gossip` or `local`",
                     shown(text)
                 ),
-                did_you_mean(text, WITHOUT_SHARE_WORDS.iter().copied()),
+                did_you_mean(text, WITHOUT_SHARE_VALUES.iter().copied()),
             )
         },
         Ok,

@@ -6,54 +6,54 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::diagnostics::error::{Origin, Report};
+use crate::diagnostics::error::{Origin, ErrorCollector};
 use crate::model::replication::ClusterConfig;
-use crate::model::surroundings::Surroundings;
-use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, REACHABLE, SECRET, SEED, SERVICE};
-use crate::schema::section_reader::{Found, Section};
+use crate::model::surroundings::HostInfo;
+use crate::schema::forms::{ADDRESS, CLUSTER_ID, FILE, PEER_ADDRESS, SECRET, SEED, SERVICE};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
-use crate::sections::syntax::{cluster_id, path, reachable, secret_text, seed, service};
+use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
+use crate::sections::syntax::{cluster_id, path, peer_addr, multiline_secret, seed, discovery_name};
 use crate::text::format::text;
 use crate::text::scalars::{secret, socket_addr};
 
 static ID: Setting<String> = key("id", Text(&CLUSTER_ID))
-    .means("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
+    .doc("Cluster ID. Nodes with another ID are rejected. Changing it resets all counters.")
     // One product, one cluster, until a second one shares the network.
-    .or("weir")
+    .default("weir")
     .flag("--cluster-id", "ID")
     .help("Cluster ID, 1 to 64 bytes; nodes with a different ID are rejected")
     .value(|config| json!(config.cluster.id))
-    .read_by(cluster_id);
+    .parse_with(cluster_id);
 
 static GOSSIP: Setting<SocketAddr> = key("gossip", Text(&ADDRESS))
-    .means(
+    .doc(
         "UDP address for membership and counters. Requires a gossip key or `insecure_gossip` unless \
          loopback.",
     )
     // 7946 is where gossip is looked for (Serf, memberlist); loopback, since open gossip believes anyone.
-    .or("127.0.0.1:7946")
+    .default("127.0.0.1:7946")
     .flag("--gossip", "ADDR:PORT")
     .help("UDP address for gossip; requires a gossip key unless it is a loopback address")
     .value(|config| json!(config.cluster.gossip))
-    .read_by(socket_addr);
+    .parse_with(socket_addr);
 
-static ADVERTISE: Setting<SocketAddr> = key("advertise", Text(&REACHABLE))
-    .means(
+static ADVERTISE: Setting<SocketAddr> = key("advertise", Text(&PEER_ADDRESS))
+    .doc(
         "Gossip address announced to peers. Required if `gossip` is `0.0.0.0` or `[::]` without `POD_IP`, \
          `seeds` or `dns`.",
     )
-    .or_else("`gossip`; for a wildcard address, `POD_IP` or the interface that routes to peers")
+    .default_doc("`gossip`; for a wildcard address, `POD_IP` or the interface that routes to peers")
     .flag("--advertise", "ADDR:PORT")
     .help(
         "Gossip address announced to peers [default: --gossip; for a wildcard address, POD_IP or the \
          address of the interface that routes to peers]",
     )
     .value(|config| json!(config.cluster.advertise))
-    .read_by(reachable);
+    .parse_with(peer_addr);
 
 static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
-    .means(
+    .doc(
         "Static peer discovery; one reachable seed is enough. List all nodes on every node, so that each \
          can rejoin after a restart.",
     )
@@ -63,10 +63,10 @@ static SEEDS: Setting<String> = key("seeds", List(&Text(&SEED)))
          on every node (its own address is allowed)",
     )
     .value(|config| json!(config.cluster.seeds))
-    .read_by(seed);
+    .parse_with(seed);
 
 static DNS: Setting<String> = key("dns", List(&Text(&SERVICE)))
-    .means(
+    .doc(
         "DNS names for [peer discovery](operations.md#peer-discovery), such as a headless Service; \
          combinable with `seeds`. Uses SRV records, otherwise A and AAAA with `PORT`.",
     )
@@ -76,58 +76,58 @@ static DNS: Setting<String> = key("dns", List(&Text(&SERVICE)))
          records override PORT",
     )
     .value(|config| json!(config.cluster.dns))
-    .read_by(service);
+    .parse_with(discovery_name);
 
 static KEY_FILE: Setting<PathBuf> = key("key_file", Text(&FILE))
-    .means("Gossip encryption keys from `weir keygen`. Without keys, gossip is unencrypted.")
+    .doc("Gossip encryption keys from `weir keygen`. Without keys, gossip is unencrypted.")
     .flag("--gossip-key-file", "FILE")
     .help(
         "File with gossip encryption keys from `weir keygen`; alternatively, put the keys in \
          WEIR_GOSSIP_KEY [default: none, gossip is unencrypted]",
     )
     .value(|config| json!(config.cluster.key_file))
-    .read_by(path);
+    .parse_with(path);
 
 static KEY: Setting<String> = key("key", Text(&SECRET))
-    .means("Gossip keys, in the key file format.")
-    .variable("WEIR_GOSSIP_KEY")
-    .not_in_file()
+    .doc("Gossip keys, in the key file format.")
+    .env_var("WEIR_GOSSIP_KEY")
+    .env_only()
     .value(|config| json!(config.cluster.key))
-    .read_by(secret_text);
+    .parse_with(multiline_secret);
 
 static INSECURE_GOSSIP: Setting<bool> = key("insecure_gossip", Boolean)
-    .means("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can change limits and counters.")
-    .or("false")
+    .doc("Allow unencrypted gossip beyond loopback. Anyone who reaches the port can change limits and counters.")
+    .default("false")
     .flag("--insecure-gossip", "BOOL")
     .help("Allow unencrypted gossip on a non-loopback address")
     .value(|config| json!(config.cluster.insecure_gossip))
     .typed();
 
 static IDENTITY_SECRET: Setting<String> = key("identity_secret", Text(&SECRET))
-    .means(
+    .doc(
         "Long random secret for hashing client identities; independent of gossip key rotation. Without \
          it, anyone who knows `cluster.id` can compute the hashes.",
     )
-    .variable("WEIR_IDENTITY_SECRET")
+    .env_var("WEIR_IDENTITY_SECRET")
     .value(|config| json!(config.cluster.identity_secret))
-    .read_by(secret);
+    .parse_with(secret);
 
 static GOSSIP_INTERVAL: Setting<Duration> = key("gossip_interval", Between("10ms", "1m"))
-    .means("Membership gossip interval. Does not affect counters.")
+    .doc("Membership gossip interval. Does not affect counters.")
     // A fifth of the time in which a human notices; three nodes then spend well under 1 % of a core on membership.
-    .or("100ms")
+    .default("100ms")
     .flag("--gossip-interval", "DURATION")
     .help("Interval between membership gossip rounds")
     .value(|config| text(config.cluster.gossip_interval).into())
     .typed();
 
 static JOIN_GRACE: Setting<Duration> = key("join_grace", Between("0s", "5m"))
-    .means(
+    .doc(
         "Startup wait for a peer before counting alone; quadrupled while DNS does not list this node. \
          Without seeds, or if DNS twice lists only this node, only bounded rules wait.",
     )
     // Thirty rounds of gossip: enough for pods that start together, short enough for a first node.
-    .or("3s")
+    .default("3s")
     .flag("--join-grace", "DURATION")
     .help("Time to wait for a peer at startup before counting alone")
     .value(|config| text(config.cluster.join_grace).into())
@@ -151,7 +151,7 @@ pub(crate) static CLUSTER: Settings = section(
 );
 
 /// Reads the section.
-pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: &Report) -> ClusterConfig {
+pub(crate) fn read(root: &mut Section<'_>, host: &HostInfo, report: &ErrorCollector) -> ClusterConfig {
     let mut section = root.section("cluster");
     let id = section.read(&ID);
     let gossip = section.find(&GOSSIP);
@@ -173,7 +173,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: 
         && key_file.is_none()
         && !insecure_gossip
     {
-        report.wrong(
+        report.error(
             &gossip.at,
             format!(
                 "gossip listens on non-loopback address `{}` without a gossip key",
@@ -186,7 +186,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: 
     let address = gossip
         .as_ref()
         .map_or_else(|| GOSSIP.default(), |found| found.value);
-    let pod = surroundings.pod_ip.map(|ip| SocketAddr::new(ip, address.port()));
+    let pod = host.pod_ip.map(|ip| SocketAddr::new(ip, address.port()));
     let advertise = advertise.map(|found| found.value);
     let advertise = advertise.or(pod.filter(|_| address.ip().is_unspecified()));
     if let (Some(gossip), None) = (&gossip, advertise)
@@ -195,7 +195,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: 
         && seeds.is_empty()
         && dns.is_empty()
     {
-        report.wrong(
+        report.error(
             &gossip.at,
             format!("peers cannot reach this node at `{address}`"),
             "set `cluster.advertise` (--advertise) or POD_IP to an address that they can reach",
@@ -204,7 +204,7 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: 
     let takes_ipv6 = advertise.is_none_or(|peers| peers.is_ipv4() || address.is_ipv6());
     if let Some(gossip) = gossip.as_ref().filter(|_| !takes_ipv6) {
         let problem = format!("`{address}` does not accept IPv6, but this node advertises an IPv6 address");
-        report.wrong(
+        report.error(
             &gossip.at,
             problem,
             format!("listen on `[::]:{}`, which accepts IPv4 and IPv6", address.port()),
@@ -226,9 +226,9 @@ pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings, report: 
     }
 }
 
-fn check_key(key: &Found<String>, key_file: Option<&Found<PathBuf>>, report: &Report) {
+fn check_key(key: &Spanned<String>, key_file: Option<&Spanned<PathBuf>>, report: &ErrorCollector) {
     if matches!(key.at.origin, Origin::File { .. }) {
-        report.wrong(
+        report.error(
             &key.at,
             "gossip keys are not allowed in the configuration file",
             "use `cluster.key_file` or WEIR_GOSSIP_KEY",
@@ -236,6 +236,6 @@ fn check_key(key: &Found<String>, key_file: Option<&Found<PathBuf>>, report: &Re
     }
     if let Some(file) = key_file {
         let problem = format!("gossip keys are set both here and in {}", file.at.origin);
-        report.wrong(&key.at, problem, "remove one of them");
+        report.error(&key.at, problem, "remove one of them");
     }
 }

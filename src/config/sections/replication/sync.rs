@@ -3,131 +3,131 @@
 use std::time::Duration;
 
 use serde_json::json;
-use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, Significance, SyncMode};
+use weir_rules::{FRAME_VERSION_MIN, FRAME_VERSION_NEWEST, SendThresholds, SyncMode};
 
 use crate::model::replication::SyncConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Bytes, Duration as Between, Integer, Share, Words};
-use crate::schema::values::share;
+use crate::schema::values::ValueType::{Boolean, Bytes, Duration as Between, Integer, Fraction, Enum};
+use crate::schema::values::fraction;
 use crate::sections::syntax::sync_mode;
 use crate::text::format::text;
 
 /// How a rule is kept, in the cluster or by itself.
 pub(crate) const MODES: &[&str] = &["local", "gossip", "bounded"];
 
-static MODE: Setting<SyncMode> = key("mode", Words(MODES))
-    .means(
+static MODE: Setting<SyncMode> = key("mode", Enum(MODES))
+    .doc(
         "`local`: each node counts separately, so N nodes admit N times the limit. `gossip`: one limit \
          for the cluster. `bounded`: [never exceeds the limit](#bounded-mode). Change it at run time with \
          `weir mode`.",
     )
-    .or("gossip")
+    .default("gossip")
     .flag("--sync-mode", "MODE")
     .help(
         "Sync mode: `local` (limit per node), `gossip` (limit per cluster) or `bounded` (never exceeds \
          the limit; configured in the `bounded` section of the file)",
     )
     .value(|config| json!(config.sync.mode))
-    .read_by(sync_mode);
+    .parse_with(sync_mode);
 
 static TICK: Setting<Duration> = key("tick", Between("5ms", "10s"))
-    .means("Gossip interval for non-urgent counter updates. Updates near a limit are sent immediately.")
+    .doc("Gossip interval for non-urgent counter updates. Updates near a limit are sent immediately.")
     // What is not urgent is at most this stale. Shorter costs datagrams and gains nothing: what is near its limit does not wait
     // for the tick.
-    .or("100ms")
+    .default("100ms")
     .flag("--tick", "DURATION")
     .help("Gossip interval for non-urgent counter updates")
     .value(|config| text(config.sync.tick).into())
     .typed();
 
-static ALPHA: Setting<u32> = key("alpha", Share(1, 999))
-    .means(
+static ALPHA: Setting<u32> = key("alpha", Fraction(1, 999))
+    .doc(
         "An update is urgent when unsent hits reach this fraction of the remaining limit, divided by the \
          node count. Lower values send more often.",
     )
-    // Why, `Significance` says.
-    .or("0.2")
+    // Why, `SendThresholds` says.
+    .default("0.2")
     .flag("--alpha", "SHARE")
     .help("Fraction of the remaining limit, per replica, at which an update is urgent; 0.001 to 0.999")
-    .value(|config| share(config.sync.significance.alpha_permille).into())
+    .value(|config| fraction(config.sync.significance.alpha_permille).into())
     .typed();
 
-static EPSILON: Setting<u32> = key("epsilon", Share(0, 500))
-    .means(
+static EPSILON: Setting<u32> = key("epsilon", Fraction(0, 500))
+    .doc(
         "Counts below this fraction of the limit, divided by the node count, are not sent while far from \
          the limit. 0 sends all.",
     )
-    // Why, `Significance` says.
-    .or("0.01")
+    // Why, `SendThresholds` says.
+    .default("0.01")
     .flag("--epsilon", "SHARE")
     .help("Fraction of the limit, per replica, below which counts far from the limit are not sent; 0 to 0.5")
-    .value(|config| share(config.sync.significance.epsilon_permille).into())
+    .value(|config| fraction(config.sync.significance.epsilon_permille).into())
     .typed();
 
 static MIN_REPLICAS: Setting<u32> = key("min_replicas", Integer(1, 10_000))
-    .means(
+    .doc(
         "Minimum node count assumed when deciding how early to send updates. Set it to the cluster size. \
          Unlike `bounded.min_roster`, it never blocks requests.",
     )
     // No assumption about nodes that are not seen.
-    .or("1")
+    .default("1")
     .flag("--min-replicas", "N")
     .help("Minimum number of replicas assumed when deciding how early to send updates")
     .value(|config| json!(config.sync.min_replicas))
     .typed();
 
 static DATAGRAM_BYTES: Setting<usize> = key("datagram_bytes", Bytes(512, 65_000))
-    .means(
+    .doc(
         "Maximum UDP datagram size. The default avoids fragmentation at the minimum IPv6 MTU. Counter \
          updates use at most 21,845 bytes.",
     )
     // Fits every path without IP fragmentation: the IPv6 minimum of 1,280 bytes less its headers.
-    .or("1200")
+    .default("1200")
     .flag("--datagram-bytes", "BYTES")
     .help("Maximum gossip datagram size in bytes, 512 to 65000")
     .value(|config| json!(config.sync.datagram_bytes))
     .typed();
 
-static NEWEST_FRAME: Setting<u8> = key(
+static FRAME_VERSION: Setting<u8> = key(
     "frame_version",
     Integer(FRAME_VERSION_MIN as u64, FRAME_VERSION_NEWEST as u64),
 )
-.means(
+.doc(
     "Highest gossip frame version to announce and send. Nodes negotiate the version, so pin it only to \
      prepare for a rollback. Token transfers in bounded mode need 3; burst protection needs 5.",
 )
-.or("5")
+.default("5")
 .flag("--frame-version", "VERSION")
 .help("Highest gossip frame version to use if every peer supports it, 1 to 5")
 .value(|config| json!(config.sync.frame_version))
 .typed();
 
 static MAX_CLOCK_SKEW: Setting<Duration> = key("max_clock_skew", Between("1ms", "1h"))
-    .means("Counter updates for windows further in the past or future are rejected.")
+    .doc("Counter updates for windows further in the past or future are rejected.")
     // NTP keeps nodes within milliseconds; this forgives a node that boots before its clock is set.
-    .or("10s")
+    .default("10s")
     .flag("--max-clock-skew", "DURATION")
     .help("Reject counter updates for windows further than this in the past or future")
     .value(|config| text(config.sync.max_clock_skew).into())
     .typed();
 
 static AUDIT: Setting<bool> = key("audit", Boolean)
-    .means(
+    .doc(
         "Replicate counters in `local` mode, only so that `/v1/audit` can report over-admission. \
          Generates as much traffic as `gossip` mode.",
     )
-    .or("false")
+    .default("false")
     .value(|config| json!(config.sync.audit))
     .typed();
 
 static CONFIRMATION_WAIT: Setting<Duration> = key("confirmation_wait", Between("0s", "10s"))
-    .means(
+    .doc(
         "Burst protection in `gossip` mode: upper bound on the wait for a lease. Below it, the timeout \
          follows the measured round-trip time. `0s` disables waiting (pure eventual consistency).",
     )
     // `weir_rules::WAIT_MAX`.
-    .or("2s")
+    .default("2s")
     .flag("--confirmation-wait", "DURATION")
     .help("Maximum time a request waits for a lease in gossip mode; 0s disables waiting")
     .value(|config| text(config.sync.confirmation_wait).into())
@@ -142,7 +142,7 @@ pub(crate) static SYNC: Settings = section(
         EPSILON.key,
         MIN_REPLICAS.key,
         DATAGRAM_BYTES.key,
-        NEWEST_FRAME.key,
+        FRAME_VERSION.key,
         MAX_CLOCK_SKEW.key,
         AUDIT.key,
         CONFIRMATION_WAIT.key,
@@ -156,13 +156,13 @@ pub(crate) fn read(root: &mut Section<'_>) -> SyncConfig {
         audit: section.read(&AUDIT),
         mode: section.read(&MODE),
         tick: section.read(&TICK),
-        significance: Significance {
+        significance: SendThresholds {
             alpha_permille: section.read(&ALPHA),
             epsilon_permille: section.read(&EPSILON),
         },
         min_replicas: section.read(&MIN_REPLICAS),
         datagram_bytes: section.read(&DATAGRAM_BYTES),
-        frame_version: section.read(&NEWEST_FRAME),
+        frame_version: section.read(&FRAME_VERSION),
         max_clock_skew: section.read(&MAX_CLOCK_SKEW),
         confirmation_wait: section.read(&CONFIRMATION_WAIT),
     };

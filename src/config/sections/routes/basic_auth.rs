@@ -5,7 +5,7 @@ use weir_auth::HtpasswdUser;
 use super::values::one_line;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, wrong};
+use crate::text::scalars::{BadValue, fail};
 
 /// Larger directories belong in consumers or behind `external_auth`.
 const USERS_MAX: usize = 10_000;
@@ -14,7 +14,7 @@ impl BasicAuth {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
         section.require_elements("users", "add a line from `htpasswd -nB NAME`");
         let realm = section.value_or("realm", one_line, "weir".to_owned());
-        let users = section.values_up_to("users", USERS_MAX, user)?.value;
+        let users = section.values_up_to("users", USERS_MAX, parse_user)?.value;
         let mut users: Vec<_> = users.into_iter().map(|found| found.value).collect();
         // As in nginx, the first line of a name counts.
         users.sort_by(|a, b| a.name().cmp(b.name()));
@@ -26,7 +26,7 @@ impl BasicAuth {
     }
 }
 
-pub(crate) fn user(line: &str) -> Result<HtpasswdUser, Wrong> {
+pub(crate) fn parse_user(line: &str) -> Result<HtpasswdUser, BadValue> {
     line.parse::<HtpasswdUser>()
-        .or_else(|error| wrong(error.to_string(), "use a line from `htpasswd -nB NAME`"))
+        .or_else(|error| fail(error.to_string(), "use a line from `htpasswd -nB NAME`"))
 }

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::reader::check_count;
-use crate::diagnostics::error::{At, Report};
+use crate::diagnostics::error::{Location, ErrorCollector};
 use crate::maxima;
 use crate::model::routes::pattern::Pattern;
 use crate::model::routes::route::{PathChange, PathMatch, RouteAction, RouteConfig, RouteMatch, ValueMatch};
 use crate::schema::forms::REDACTED;
 
 /// Two routes with a match that is the same for the same host and listener: the second would never be reached. `at` is
-/// the place of all routes, `at_of` that of one.
+/// the place of all routes, `locate` that of one.
 pub(crate) fn report_ambiguous<'n>(
     routes: &[RouteConfig],
-    at: &At,
-    at_of: impl Fn(&str) -> Option<&'n At>,
-    report: &Report,
+    at: &Location,
+    locate: impl Fn(&str) -> Option<&'n Location>,
+    report: &ErrorCollector,
 ) {
     let pairs_of = |route: &RouteConfig| route.hosts.len().max(1) * route.matches.len();
     let pairs: usize = routes.iter().map(pairs_of).sum();
@@ -26,12 +26,12 @@ pub(crate) fn report_ambiguous<'n>(
         maxima::HOST_MATCHES,
         "host and match combinations",
     );
-    let places = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
-    let places = places.sum();
+    let triples = routes.iter().map(|route| pairs_of(route) * route.listeners.len());
+    let triples = triples.sum();
     check_count(
         report,
         at,
-        places,
+        triples,
         maxima::LISTENER_MATCHES,
         "listener, host and match combinations",
     );
@@ -52,28 +52,28 @@ pub(crate) fn report_ambiguous<'n>(
         maxima::LARGE_PATTERNS,
         "large regular expressions",
     );
-    if pairs > maxima::HOST_MATCHES || places > maxima::LISTENER_MATCHES {
+    if pairs > maxima::HOST_MATCHES || triples > maxima::LISTENER_MATCHES {
         return;
     }
-    let mut seen: HashMap<_, Holders<'_>> = HashMap::new();
+    let mut seen: HashMap<_, MatchOwners<'_>> = HashMap::new();
     for route in routes {
         let any = ["any host".to_owned()];
         let hosts: Vec<String> = route.hosts.iter().map(|host| format!("`{host}`")).collect();
         for host in if hosts.is_empty() { &any[..] } else { &hosts } {
             for one in &route.matches {
-                let match_key = described(one, |text| format!("{text:?}"));
-                let holders = seen.entry((host.clone(), match_key)).or_default();
-                let Some(first) = holders.note(route) else {
+                let match_key = describe_match(one, |text| format!("{text:?}"));
+                let owners = seen.entry((host.clone(), match_key)).or_default();
+                let Some(first) = owners.record(route) else {
                     continue;
                 };
-                let Some(at) = at_of(&route.name) else { continue };
-                let described = described(one, |_| REDACTED.to_owned());
+                let Some(at) = locate(&route.name) else { continue };
+                let description = describe_match(one, |_| REDACTED.to_owned());
                 let problem = if first == route.name {
-                    format!("duplicate match for {host} and {described}")
+                    format!("duplicate match for {host} and {description}")
                 } else {
-                    format!("same match as route `{first}`: {host} and {described}")
+                    format!("same match as route `{first}`: {host} and {description}")
                 };
-                report.wrong(at, problem, "remove one of them");
+                report.error(at, problem, "remove one of them");
             }
         }
     }
@@ -81,24 +81,24 @@ pub(crate) fn report_ambiguous<'n>(
 
 /// The routes that have one match for one host.
 #[derive(Default)]
-struct Holders<'r> {
+struct MatchOwners<'r> {
     /// The one that has it on every listener.
-    everywhere: Option<&'r str>,
+    all_listeners: Option<&'r str>,
     /// Those that have it on single ones, by the names of these.
-    named: BTreeMap<&'r str, &'r str>,
+    by_listener: BTreeMap<&'r str, &'r str>,
 }
 
-impl<'r> Holders<'r> {
+impl<'r> MatchOwners<'r> {
     /// Notes `route`. Returns another, or the same, that had the match on a listener of its own.
-    fn note(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
+    fn record(&mut self, route: &'r RouteConfig) -> Option<&'r str> {
         if route.listeners.is_empty() {
-            let known = self.everywhere.replace(&route.name);
-            return known.or_else(|| self.named.values().next().copied());
+            let known = self.all_listeners.replace(&route.name);
+            return known.or_else(|| self.by_listener.values().next().copied());
         }
         let listeners = route.listeners.iter();
-        let known = listeners.filter_map(|listener| self.named.insert(listener, &route.name));
+        let known = listeners.filter_map(|listener| self.by_listener.insert(listener, &route.name));
         // All are noted, whatever is known of the first.
-        known.fold(self.everywhere, |first, known| first.or(Some(known)))
+        known.fold(self.all_listeners, |first, known| first.or(Some(known)))
     }
 }
 
@@ -129,7 +129,7 @@ fn patterns(route: &RouteConfig) -> Vec<&Pattern> {
 
 /// A match in words, of which `value` gives those for what fields and parameters are compared with. Where these tell all
 /// values apart, they are the same for two matches exactly when these take the same requests by the same conditions.
-fn described(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
+fn describe_match(one: &RouteMatch, value: impl Fn(&str) -> String) -> String {
     let path = match &one.path {
         PathMatch::Exact(path) => format!("the path `{path}`"),
         PathMatch::Prefix(path) => format!("`{path}`"),

@@ -4,10 +4,10 @@ use http::Method;
 use http::uri::PathAndQuery;
 
 use super::policy_settings::EXTERNAL_AUTH_TIMEOUT;
-use super::values::{changed_header, method};
+use super::values::{mutable_header, method};
 use crate::model::routes::external_auth::ExternalAuth;
-use crate::schema::section_reader::{Found, Section};
-use crate::text::scalars::{Wrong, plain_name, wrong};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::text::scalars::{BadValue, valid_name, fail};
 
 /// The placeholders of [`ExternalAuth::sign_in`].
 const PLACEHOLDERS: [&str; 4] = ["{method}", "{scheme}", "{host}", "{uri}"];
@@ -17,12 +17,12 @@ const URL_BYTES_MAX: usize = 2048;
 
 impl ExternalAuth {
     /// Reads the section, and adds its upstream to those that must exist.
-    pub(crate) fn read(section: &mut Section<'_>, upstreams: &mut Vec<Found<String>>) -> Option<Self> {
+    pub(crate) fn read(section: &mut Section<'_>, upstreams: &mut Vec<Spanned<String>>) -> Option<Self> {
         section.require("upstream", "name the upstream of the authentication service");
-        let upstream = section.value("upstream", plain_name);
+        let upstream = section.value("upstream", valid_name);
         upstreams.extend(upstream.clone());
         section.reject_null(&["copy_headers"]);
-        let copied = section.values("copy_headers", changed_header);
+        let copied = section.values("copy_headers", mutable_header);
         Some(Self {
             path: section.value_or("path", path, PathAndQuery::from_static("/")),
             method: section.value_or("method", method, Method::GET),
@@ -42,14 +42,14 @@ fn is_url_text(text: &str) -> bool {
     text.len() <= URL_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_graphic())
 }
 
-pub(crate) fn path(text: &str) -> Result<PathAndQuery, Wrong> {
+pub(crate) fn path(text: &str) -> Result<PathAndQuery, BadValue> {
     match text.parse() {
         Ok(path) if text.starts_with('/') && !text.contains('#') && is_url_text(text) => Ok(path),
-        _ => wrong("invalid path", "use a path such as `/oauth2/auth`"),
+        _ => fail("invalid path", "use a path such as `/oauth2/auth`"),
     }
 }
 
-pub(crate) fn sign_in(text: &str) -> Result<String, Wrong> {
+pub(crate) fn sign_in(text: &str) -> Result<String, BadValue> {
     let rest = PLACEHOLDERS
         .iter()
         .fold(text.to_owned(), |rest, placeholder| rest.replace(placeholder, ""));
@@ -59,7 +59,7 @@ pub(crate) fn sign_in(text: &str) -> Result<String, Wrong> {
     if is_url && is_url_text(text) && !rest.contains(['{', '}', '$']) {
         return Ok(text.to_owned());
     }
-    wrong(
+    fail(
         "invalid sign-in URL",
         "use a URL or path; the placeholders are `{method}`, `{scheme}`, `{host}` and `{uri}`",
     )

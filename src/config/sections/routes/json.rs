@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 use crate::model::extensions::Extensions;
 use crate::model::routes::changes::Changes;
 use crate::model::routes::route::{
-    FixedResponse, Forward, Mirror, PartAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig,
-    RouteMatch, RoutePart, RoutingConfig, UpstreamHost, ValueMatch,
+    FixedResponse, Forward, Mirror, SplitAction, PathChange, PathMatch, Redirect, RouteAction, RouteConfig,
+    RouteMatch, WeightedAction, RoutingConfig, UpstreamHost, ValueMatch,
 };
 use crate::request::path::EscapedSlashes;
-use crate::schema::values::share;
+use crate::schema::values::fraction;
 use crate::sections::consumers::auth::auth_to_json;
 use crate::text::format::text;
 
@@ -31,20 +31,20 @@ impl RouteConfig {
             "name": self.name,
             "hosts": self.hosts.iter().map(ToString::to_string).collect::<Value>(),
             "listeners": Some(&self.listeners).filter(|names| !names.is_empty()),
-            "matches": self.matches.iter().map(route_match).collect::<Value>(),
+            "matches": self.matches.iter().map(match_json).collect::<Value>(),
             "auth": self.auth.as_ref().map(auth_to_json),
-            "response_headers": changes(&self.response_headers.headers, shown),
+            "response_headers": changes_json(&self.response_headers.headers, header_json),
         });
         json["response_headers"]["always"] = self.response_headers.always.into();
-        self.terms.add_to(&mut json);
+        self.terms.add_to_json(&mut json);
         match &self.action {
             RouteAction::Forward(forward) if forward.own_headers.is_empty() => {
                 json["upstream"] = forward.upstream.as_str().into();
             }
-            RouteAction::Forward(forward) => json["upstreams"] = json!([forward_part(1, forward)]),
-            RouteAction::Split(parts) => json["upstreams"] = parts.iter().map(part).collect(),
-            RouteAction::Redirect(to) => json["redirect"] = redirect(to),
-            RouteAction::Respond(response) => json["respond"] = respond(response),
+            RouteAction::Forward(forward) => json["upstreams"] = json!([forward_json(1, forward)]),
+            RouteAction::Split(parts) => json["upstreams"] = parts.iter().map(part_json).collect(),
+            RouteAction::Redirect(to) => json["redirect"] = redirect_json(to),
+            RouteAction::Respond(response) => json["respond"] = response_json(response),
         }
         // What several have of it, they have in common.
         if let Some(forward) = self.action.forwards().next() {
@@ -54,7 +54,7 @@ impl RouteConfig {
     }
 }
 
-fn route_match(one: &RouteMatch) -> Value {
+fn match_json(one: &RouteMatch) -> Value {
     let headers = one
         .headers
         .iter()
@@ -65,8 +65,8 @@ fn route_match(one: &RouteMatch) -> Value {
         .map(|parameter| (parameter.name.as_str(), &parameter.value));
     let mut json = json!({
         "methods": one.methods.iter().map(|method| method.as_str()).collect::<Value>(),
-        "headers": conditions(headers),
-        "query": conditions(query),
+        "headers": conditions_json(headers),
+        "query": conditions_json(query),
         "scheme": one.scheme.map(|scheme| scheme.as_str()),
         "priority": one.priority,
     });
@@ -79,7 +79,7 @@ fn route_match(one: &RouteMatch) -> Value {
     json
 }
 
-fn conditions<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch)>) -> Value {
+fn conditions_json<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch)>) -> Value {
     let value = |value: &ValueMatch| match value {
         ValueMatch::Present => json!({ "present": true }),
         ValueMatch::Exact(text) => text.as_str().into(),
@@ -91,30 +91,30 @@ fn conditions<'c>(conditions: impl Iterator<Item = (&'c str, &'c ValueMatch)>) -
         .into()
 }
 
-fn part(part: &RoutePart) -> Value {
+fn part_json(part: &WeightedAction) -> Value {
     match &part.action {
-        PartAction::Forward(forward) => forward_part(part.weight, forward),
-        PartAction::Refuse(status) => json!({ "weight": part.weight, "status": status.as_u16() }),
+        SplitAction::Forward(forward) => forward_json(part.weight, forward),
+        SplitAction::Refuse(status) => json!({ "weight": part.weight, "status": status.as_u16() }),
     }
 }
 
-fn forward_part(weight: u32, forward: &Forward) -> Value {
+fn forward_json(weight: u32, forward: &Forward) -> Value {
     let headers = &forward.own_headers;
     json!({
         "name": forward.upstream,
         "weight": weight,
-        "request_headers": (!headers.is_empty()).then(|| changes(headers, shown)),
+        "request_headers": (!headers.is_empty()).then(|| changes_json(headers, header_json)),
     })
 }
 
 /// Adds how requests go upstream, but for the name of the upstream.
 fn add_forward(json: &mut Value, forward: &Forward) {
-    json["request_headers"] = changes(&forward.headers, shown);
-    json["request_query"] = changes(&forward.query, |value| value.as_str().into());
+    json["request_headers"] = changes_json(&forward.headers, header_json);
+    json["request_query"] = changes_json(&forward.query, |value| value.as_str().into());
     json["response_timeout"] = forward.response_timeout.map(text).into();
     json["total_timeout"] = forward.total_timeout.map(text).into();
     let mirror =
-        |mirror: &Mirror| json!({ "upstream": mirror.upstream, "share": share(mirror.share_permille) });
+        |mirror: &Mirror| json!({ "upstream": mirror.upstream, "share": fraction(mirror.share_permille) });
     json["mirror"] = forward.mirrors.iter().map(mirror).collect();
     json["forwarded_prefix"] = forward.forwarded_prefix.then_some(true).into();
     let mut rewrite = Map::new();
@@ -123,7 +123,7 @@ fn add_forward(json: &mut Value, forward: &Forward) {
         UpstreamHost::Preserved => {}
         UpstreamHost::Target => json["preserve_host"] = false.into(),
         UpstreamHost::Fixed(host) => {
-            rewrite.insert("host".to_owned(), shown(host));
+            rewrite.insert("host".to_owned(), header_json(host));
         }
     }
     if !rewrite.is_empty() {
@@ -148,7 +148,7 @@ fn add_path_change(json: &mut Map<String, Value>, change: Option<&PathChange>) {
     }
 }
 
-fn redirect(redirect: &Redirect) -> Value {
+fn redirect_json(redirect: &Redirect) -> Value {
     let mut json = Map::new();
     json.insert("status".to_owned(), redirect.status.as_u16().into());
     json.insert(
@@ -161,17 +161,17 @@ fn redirect(redirect: &Redirect) -> Value {
     json.into()
 }
 
-fn respond(response: &FixedResponse) -> Value {
+fn response_json(response: &FixedResponse) -> Value {
     json!({
         "status": response.status.as_u16(),
         "body": response.body,
-        "content_type": shown(&response.content_type),
+        "content_type": header_json(&response.content_type),
     })
 }
 
-fn changes<N: AsRef<str>, V>(changes: &Changes<N, V>, shown: impl Fn(&V) -> Value) -> Value {
+fn changes_json<N: AsRef<str>, V>(changes: &Changes<N, V>, to_json: impl Fn(&V) -> Value) -> Value {
     let single = |valued: &[(N, V)]| {
-        let pair = |(name, value): &(N, V)| (changes.spelling(name).to_owned(), shown(value));
+        let pair = |(name, value): &(N, V)| (changes.spelling(name).to_owned(), to_json(value));
         Value::Object(valued.iter().map(pair).collect())
     };
     let mut add = Map::new();
@@ -180,7 +180,7 @@ fn changes<N: AsRef<str>, V>(changes: &Changes<N, V>, shown: impl Fn(&V) -> Valu
         lines
             .as_array_mut()
             .into_iter()
-            .for_each(|lines| lines.push(shown(value)));
+            .for_each(|lines| lines.push(to_json(value)));
     }
     let renamed = |(name, new): &(N, N)| (name.as_ref().to_owned(), Value::from(new.as_ref()));
     json!({
@@ -194,7 +194,7 @@ fn changes<N: AsRef<str>, V>(changes: &Changes<N, V>, shown: impl Fn(&V) -> Valu
 }
 
 /// Configured values are visible ASCII.
-fn shown(value: &HeaderValue) -> Value {
+fn header_json(value: &HeaderValue) -> Value {
     value.to_str().unwrap_or_default().into()
 }
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::settings::INCLUDE_USAGE;
-use crate::diagnostics::error::Report;
-use crate::model::routes::llm::{LlmConfig, model_pattern};
-use crate::model::routes::route::{Forward, PartAction, RouteAction, RoutePart};
-use crate::schema::section_reader::{Found, Section};
-use crate::text::scalars::{Wrong, plain_name, shown, word, wrong};
+use crate::diagnostics::error::ErrorCollector;
+use crate::model::routes::llm::{LlmConfig, check_model_pattern};
+use crate::model::routes::route::{Forward, SplitAction, RouteAction, WeightedAction};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::text::scalars::{BadValue, valid_name, shown, on_off, fail};
 
 /// Patterns are compared one after the other.
 const MODELS_MAX: usize = 1000;
@@ -16,22 +16,22 @@ impl LlmConfig {
     /// Reads the key from the section of a `route`, and adds its upstreams to those that must exist.
     pub(crate) fn read(
         route: &mut Section<'_>,
-        upstreams: &mut Vec<Found<String>>,
-        report: &Report,
+        upstreams: &mut Vec<Spanned<String>>,
+        report: &ErrorCollector,
     ) -> Option<Self> {
         let mut section = match route.is_section("llm") {
             true => route.section("llm"),
             false => route
                 .value("llm", is_on)?
                 .value
-                .then(|| route.section_of_none("llm"))?,
+                .then(|| route.empty_section("llm"))?,
         };
         section.reject_empty("models", "add a model, or remove the key to allow all models");
         let mut listed = section.section("models");
         let patterns = listed.keys();
         super::reader::check_count(report, &listed.at, patterns.len(), MODELS_MAX, "models");
         if !patterns.is_empty() && (route.has("redirect") || route.has("respond")) {
-            report.wrong(
+            report.error(
                 &listed.at,
                 "only valid on routes that forward to an upstream",
                 "remove it",
@@ -39,10 +39,10 @@ impl LlmConfig {
         }
         let mut models = BTreeMap::new();
         for pattern in patterns {
-            if let Err(Wrong { problem, remedy }) = model_pattern(pattern) {
+            if let Err(BadValue { problem, remedy }) = check_model_pattern(pattern) {
                 listed.reject(pattern, problem, remedy);
             }
-            let upstream = listed.value(pattern, plain_name);
+            let upstream = listed.value(pattern, valid_name);
             models.extend(
                 upstream
                     .as_ref()
@@ -60,14 +60,14 @@ impl LlmConfig {
     }
 
     /// Adds the upstreams of `models` that `action` lacks. Their weight is zero, so only a model selects them.
-    pub(crate) fn complete(&self, action: Option<RouteAction>, forward: &Forward) -> Option<RouteAction> {
+    pub(crate) fn add_upstreams(&self, action: Option<RouteAction>, forward: &Forward) -> Option<RouteAction> {
         let mut missing: BTreeSet<_> = self.models.values().collect();
         for known in action.iter().flat_map(RouteAction::forwards) {
             missing.remove(&known.upstream);
         }
-        let part = |weight, forward| RoutePart {
+        let part = |weight, forward| WeightedAction {
             weight,
-            action: PartAction::Forward(forward),
+            action: SplitAction::Forward(forward),
         };
         let mut parts = match action {
             action if missing.is_empty() => return action,
@@ -84,11 +84,11 @@ impl LlmConfig {
     }
 }
 
-fn is_on(text: &str) -> Result<bool, Wrong> {
-    match word(text) {
+fn is_on(text: &str) -> Result<bool, BadValue> {
+    match on_off(text) {
         "on" => Ok(true),
         "off" => Ok(false),
-        _ => wrong(
+        _ => fail(
             format!(
                 "invalid value `{}`: expected `on`, `off` or a mapping",
                 shown(text)

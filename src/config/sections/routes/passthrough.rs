@@ -1,30 +1,30 @@
 //! The key `tls_passthrough`: rejects routes with settings that it would bypass.
 
-use crate::diagnostics::error::{At, Report};
+use crate::diagnostics::error::{Location, ErrorCollector};
 use crate::model::routes::route::{PathMatch, RouteAction, RouteConfig, RouteMatch, UrlScheme};
 
 /// Reports a passthrough `route` that needs to see requests. `at` is the place of the key.
-pub(crate) fn check_passthrough(route: &RouteConfig, at: &At, report: &Report) {
+pub(crate) fn check_passthrough(route: &RouteConfig, at: &Location, report: &ErrorCollector) {
     if !route.terms.tls_passthrough {
         return;
     }
-    if route.inspects_callers() {
+    if route.has_header_access_control() {
         let problem =
             "passthrough connections would bypass `auth`, `basic_auth`, `external_auth` and `user_agents`";
-        report.wrong(at, problem, "turn these off for this route, or terminate TLS");
+        report.error(at, problem, "turn these off for this route, or terminate TLS");
     }
     if !matches!(route.action, RouteAction::Forward(_)) {
-        report.wrong(at, "TLS passthrough needs a single `upstream`", "");
+        report.error(at, "TLS passthrough needs a single `upstream`", "");
     }
     if !route.matches.iter().any(matches_root) {
         let problem = "passthrough connections can only be matched by host";
-        report.wrong(at, problem, "remove the route's other conditions");
+        report.error(at, problem, "remove the route's other conditions");
     }
 }
 
 impl RouteConfig {
     /// Whether it has an access control that needs the request's headers.
-    pub(crate) fn inspects_callers(&self) -> bool {
+    pub(crate) fn has_header_access_control(&self) -> bool {
         let terms = &self.terms;
         self.auth.is_some()
             || terms.basic_auth.is_some()

@@ -3,87 +3,87 @@
 use std::time::Duration;
 
 use crate::schema::forms::{
-    COOKIE_ATTRIBUTES, FIELD, HEADER_NAME, HTPASSWD_LINE, LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY,
-    PATTERN, REFERENCE, SIGN_IN_URL, VALUE,
+    COOKIE_ATTRIBUTES, FIELD_NAME, HEADER_NAME, HTPASSWD_LINE, SINGLE_LINE, METHOD, NETWORK, ORIGIN, PATH_AND_QUERY,
+    PATTERN, NAME_REF, SIGN_IN_URL, VALUE,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    Boolean, ByName, Bytes, Duration as Between, Either, Integer, Keys, List, Text, Words,
+use crate::schema::values::ValueType::{
+    Boolean, MapOf, Bytes, Duration as Between, AnyOf, Integer, Object, List, Text, Enum,
 };
 use crate::sections::consumers::settings::AUTH;
 
 pub(crate) static BODY_BYTES_MAX: Setting<Option<u64>> = key(
     "body_bytes_max",
-    Either(&[Words(&["unlimited"]), Bytes(0, u64::MAX)]),
+    AnyOf(&[Enum(&["unlimited"]), Bytes(0, u64::MAX)]),
 )
-.means("Maximum request body size (413), capped by `proxy.body_bytes_max`.")
-.or("unlimited")
+.doc("Maximum request body size (413), capped by `proxy.body_bytes_max`.")
+.default("unlimited")
 .typed();
 
-pub(crate) static TERMS: Settings = section(
+pub(crate) static POLICIES: Settings = section(
     "terms",
     &[
-        key("auth", Either(&[Words(&["on", "off"]), Keys(&AUTH)]))
-            .means("Require [authentication](authentication.md); `on` uses the defaults.")
-            .or_else("`off`"),
-        key("external_auth", Either(&[Words(&["off"]), Keys(&EXTERNAL_AUTH)]))
-            .means("[External authentication](authentication.md#external-authentication) (forward auth)."),
-        key("basic_auth", Either(&[Words(&["off"]), Keys(&BASIC_AUTH)]))
-            .means("Basic authentication with [htpasswd hashes](authentication.md#htpasswd)."),
+        key("auth", AnyOf(&[Enum(&["on", "off"]), Object(&AUTH)]))
+            .doc("Require [authentication](authentication.md); `on` uses the defaults.")
+            .default_doc("`off`"),
+        key("external_auth", AnyOf(&[Enum(&["off"]), Object(&EXTERNAL_AUTH)]))
+            .doc("[External authentication](authentication.md#external-authentication) (forward auth)."),
+        key("basic_auth", AnyOf(&[Enum(&["off"]), Object(&BASIC_AUTH)]))
+            .doc("Basic authentication with [htpasswd hashes](authentication.md#htpasswd)."),
         key(
             "session_cookie",
-            Either(&[Words(&["off"]), Keys(&SESSION_COOKIE)]),
+            AnyOf(&[Enum(&["off"]), Object(&SESSION_COOKIE)]),
         )
-        .means("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
-        key("request_headers", Either(&[Words(&["off"]), Keys(&CHANGES)]))
-            .means("Request [header changes](routing.md#modify-headers-and-query-parameters).")
+        .doc("Issue a cookie for [session affinity](upstreams.md#session-affinity)."),
+        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+            .doc("Request [header changes](routing.md#modify-headers-and-query-parameters).")
             .sent_to_upstreams(),
-        key("request_query", Either(&[Words(&["off"]), Keys(&CHANGES)]))
-            .means("Query parameter changes.")
+        key("request_query", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+            .doc("Query parameter changes.")
             .sent_to_upstreams(),
         key(
             "response_headers",
-            Either(&[Words(&["off"]), Keys(&RESPONSE_CHANGES)]),
+            AnyOf(&[Enum(&["off"]), Object(&RESPONSE_CHANGES)]),
         )
-        .means("Response header changes.")
+        .doc("Response header changes.")
         .sent_to_clients(),
-        key("cors", Either(&[Words(&["off"]), Keys(&CORS)])).means("[CORS](plugins.md#cors) policy."),
+        key("cors", AnyOf(&[Enum(&["off"]), Object(&CORS)])).doc("[CORS](plugins.md#cors) policy."),
         key(
             "ip_restriction",
-            Either(&[Words(&["off"]), Keys(&IP_RESTRICTION)]),
+            AnyOf(&[Enum(&["off"]), Object(&IP_RESTRICTION)]),
         )
-        .means("[IP allowlist and denylist](plugins.md#ip-allowlist-and-denylist)."),
-        key("user_agents", Either(&[Words(&["off"]), Keys(&USER_AGENTS)]))
-            .means("[Bot detection](plugins.md#bot-detection) by `User-Agent`."),
+        .doc("[IP allowlist and denylist](plugins.md#ip-allowlist-and-denylist)."),
+        key("user_agents", AnyOf(&[Enum(&["off"]), Object(&USER_AGENTS)]))
+            .doc("[Bot detection](plugins.md#bot-detection) by `User-Agent`."),
         BODY_BYTES_MAX.key,
         key(
             "correlation_id",
-            Either(&[Words(&["off"]), Keys(&CORRELATION_ID)]),
+            AnyOf(&[Enum(&["off"]), Object(&CORRELATION_ID)]),
         )
-        .means("[Correlation ID](plugins.md#correlation-ids) (request ID) header."),
+        .doc("[Correlation ID](plugins.md#correlation-ids) (request ID) header."),
     ],
 );
 
 /// Leaves time for a session refresh at the identity provider.
 pub(crate) static EXTERNAL_AUTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "1m"))
-    .means("Subrequest timeout, including retries.")
-    .or("5s")
+    .doc("Subrequest timeout, including retries.")
+    .default("5s")
     .typed();
 
 static EXTERNAL_AUTH: Settings = section(
     "external_auth",
     &[
-        key("upstream", Text(&REFERENCE))
-            .means("Authentication service.")
+        key("upstream", Text(&NAME_REF))
+            .doc("Authentication service.")
             .required(),
         key("path", Text(&PATH_AND_QUERY))
-            .means("Subrequest path.")
-            .or("/"),
-        key("method", Text(&METHOD)).means("Subrequest method.").or("GET"),
+            .doc("Subrequest path.")
+            .default("/"),
+        key("method", Text(&METHOD)).doc("Subrequest method.").default("GET"),
         EXTERNAL_AUTH_TIMEOUT.key,
         key("copy_headers", List(&Text(&HEADER_NAME)))
-            .means("Response headers to set on the request. The client's values are removed."),
-        key("sign_in", Text(&SIGN_IN_URL)).means("Redirect here instead of returning 401."),
+            .doc("Response headers to set on the request. The client's values are removed."),
+        key("sign_in", Text(&SIGN_IN_URL)).doc("Redirect here instead of returning 401."),
     ],
 );
 
@@ -91,12 +91,12 @@ static BASIC_AUTH: Settings = section(
     "basic_auth",
     &[
         key("users", List(&Text(&HTPASSWD_LINE)))
-            .means("Lines of an htpasswd file.")
+            .doc("Lines of an htpasswd file.")
             .one_per_line()
             .required(),
-        key("realm", Text(&LINE))
-            .means("Realm of the challenge.")
-            .or("weir"),
+        key("realm", Text(&SINGLE_LINE))
+            .doc("Realm of the challenge.")
+            .default("weir"),
     ],
 );
 
@@ -104,69 +104,69 @@ static SESSION_COOKIE: Settings = section(
     "session_cookie",
     &[
         key("name", Text(&HEADER_NAME))
-            .means("The cookie that the upstream's `balance` hashes.")
+            .doc("The cookie that the upstream's `balance` hashes.")
             .required(),
         key("attributes", Text(&COOKIE_ATTRIBUTES))
-            .means("Cookie attributes. `Secure` is added over HTTPS.")
-            .or("Path=/; HttpOnly"),
+            .doc("Cookie attributes. `Secure` is added over HTTPS.")
+            .default("Path=/; HttpOnly"),
     ],
 );
 
 pub(crate) static CHANGES: Settings = section(
     "changes",
     &[
-        key("remove", List(&Text(&FIELD))).means("Names to remove."),
-        key("rename", ByName(&Text(&FIELD))).means("Old name to new name."),
-        key("replace", ByName(&Text(&VALUE))).means("Set if present."),
-        key("default", ByName(&Text(&VALUE))).means("Set if absent."),
-        key("set", ByName(&Text(&VALUE))).means("Set unconditionally."),
-        key("add", ByName(&List(&Text(&VALUE)))).means("Append values."),
+        key("remove", List(&Text(&FIELD_NAME))).doc("Names to remove."),
+        key("rename", MapOf(&Text(&FIELD_NAME))).doc("Old name to new name."),
+        key("replace", MapOf(&Text(&VALUE))).doc("Set if present."),
+        key("default", MapOf(&Text(&VALUE))).doc("Set if absent."),
+        key("set", MapOf(&Text(&VALUE))).doc("Set unconditionally."),
+        key("add", MapOf(&List(&Text(&VALUE)))).doc("Append values."),
     ],
 );
 
-pub(crate) static ALWAYS: Setting<bool> = key("always", Boolean)
-    .means("Also modify Weir's own error responses.")
-    .or("false")
+pub(crate) static MODIFY_ALWAYS: Setting<bool> = key("always", Boolean)
+    .doc("Also modify Weir's own error responses.")
+    .default("false")
     .typed();
 
-static RESPONSE_CHANGES: Settings = section("response_changes", &[ALWAYS.key]).with(&[&CHANGES]);
+static RESPONSE_CHANGES: Settings = section("response_changes", &[MODIFY_ALWAYS.key]).with(&[&CHANGES]);
 
-pub(crate) static CREDENTIALS: Setting<bool> = key("credentials", Boolean)
-    .means("Allow credentials. Requires explicit `origins`.")
-    .or("false")
+pub(crate) static CORS_CREDENTIALS: Setting<bool> = key("credentials", Boolean)
+    .doc("Allow credentials. Requires explicit `origins`.")
+    .default("false")
     .typed();
 
 /// No browser remembers a preflight for more than a day (Firefox); longer times do no harm.
-pub(crate) static MAX_AGE: Setting<Duration> = key("max_age", Between("0s", "365days"))
-    .means("Preflight cache duration.")
-    .or_else("browser default")
+pub(crate) static CORS_MAX_AGE: Setting<Duration> = key("max_age", Between("0s", "365days"))
+    .doc("Preflight cache duration.")
+    .default_doc("browser default")
     .typed();
 
 pub(crate) static PRIVATE_NETWORK: Setting<bool> = key("private_network", Boolean)
-    .means("Allow Private Network Access.")
-    .or("false")
+    .doc("Allow Private Network Access.")
+    .default("false")
     .typed();
 
 pub(crate) static PREFLIGHT_CONTINUE: Setting<bool> = key("preflight_continue", Boolean)
-    .means("Forward preflights upstream.")
-    .or("false")
+    .doc("Forward preflights upstream.")
+    .default("false")
     .typed();
 
 static CORS: Settings = section(
     "cors",
     &[
-        key("origins", List(&Either(&[Text(&ORIGIN), Keys(&ORIGIN_PATTERN)])))
-            .means("Allowed origins.")
-            .or("*"),
+        key("origins", List(&AnyOf(&[Text(&ORIGIN), Object(&ORIGIN_PATTERN)])))
+            .doc("Allowed origins.")
+            .default("*"),
         key("methods", List(&Text(&METHOD)))
-            .means("Allowed methods. `*` allows whichever method a preflight requests.")
-            .or_else("all supported"),
+            .doc("Allowed methods. `*` allows whichever method a preflight requests.")
+            .default_doc("all supported"),
         key("headers", List(&Text(&HEADER_NAME)))
-            .means("Allowed request headers.")
-            .or_else("as requested"),
-        key("exposed_headers", List(&Text(&HEADER_NAME))).means("Response headers exposed to scripts."),
-        CREDENTIALS.key,
-        MAX_AGE.key,
+            .doc("Allowed request headers.")
+            .default_doc("as requested"),
+        key("exposed_headers", List(&Text(&HEADER_NAME))).doc("Response headers exposed to scripts."),
+        CORS_CREDENTIALS.key,
+        CORS_MAX_AGE.key,
         PRIVATE_NETWORK.key,
         PREFLIGHT_CONTINUE.key,
     ],
@@ -175,7 +175,7 @@ static CORS: Settings = section(
 static ORIGIN_PATTERN: Settings = section(
     "origin_pattern",
     &[key("regex", Text(&PATTERN))
-        .means("Must match the entire origin.")
+        .doc("Must match the entire origin.")
         .required()],
 );
 
@@ -183,47 +183,47 @@ static IP_RESTRICTION: Settings = section(
     "ip_restriction",
     &[
         key("allow", List(&Text(&NETWORK)))
-            .means("Allowlist; must not be empty.")
-            .or_else("all"),
-        key("deny", List(&Text(&NETWORK))).means("Denylist; overrides `allow`."),
+            .doc("Allowlist; must not be empty.")
+            .default_doc("all"),
+        key("deny", List(&Text(&NETWORK))).doc("Denylist; overrides `allow`."),
         key("status", Integer(400, 599))
-            .means("Rejection status.")
-            .or("403"),
-        key("message", Text(&LINE))
-            .means("Rejection message.")
-            .or("Your IP address is not allowed"),
+            .doc("Rejection status.")
+            .default("403"),
+        key("message", Text(&SINGLE_LINE))
+            .doc("Rejection message.")
+            .default("Your IP address is not allowed"),
     ],
 );
 
 pub(crate) static DENY_ROBOTS: Setting<bool> = key("deny_robots", Boolean)
-    .means("Also reject known crawlers, link previewers and HTTP libraries.")
-    .or("false")
+    .doc("Also reject known crawlers, link previewers and HTTP libraries.")
+    .default("false")
     .typed();
 
 static USER_AGENTS: Settings = section(
     "user_agents",
     &[
         key("allow", List(&Text(&PATTERN)))
-            .means("Allowlist (partial match); overrides `deny` and `deny_robots`."),
-        key("deny", List(&Text(&PATTERN))).means("Denylist (partial match); returns 403."),
+            .doc("Allowlist (partial match); overrides `deny` and `deny_robots`."),
+        key("deny", List(&Text(&PATTERN))).doc("Denylist (partial match); returns 403."),
         DENY_ROBOTS.key,
     ],
 );
 
-pub(crate) static ECHO: Setting<bool> = key("echo", Boolean)
-    .means("Also return the ID to the client.")
-    .or("false")
+pub(crate) static ECHO_ID: Setting<bool> = key("echo", Boolean)
+    .doc("Also return the ID to the client.")
+    .default("false")
     .typed();
 
 static CORRELATION_ID: Settings = section(
     "correlation_id",
     &[
         key("header", Text(&HEADER_NAME))
-            .means("Header name.")
-            .or("x-correlation-id"),
-        key("generator", Words(&["uuid", "counter"]))
-            .means("Generator for requests without an ID.")
-            .or("uuid"),
-        ECHO.key,
+            .doc("Header name.")
+            .default("x-correlation-id"),
+        key("generator", Enum(&["uuid", "counter"]))
+            .doc("Generator for requests without an ID.")
+            .default("uuid"),
+        ECHO_ID.key,
     ],
 );

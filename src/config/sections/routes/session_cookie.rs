@@ -3,7 +3,7 @@
 use super::values::{header_name, header_value};
 use crate::model::routes::policies::SessionCookie;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, invalid};
+use crate::text::scalars::{BadValue, invalid};
 
 impl SessionCookie {
     pub(crate) fn read(section: &mut Section<'_>) -> Option<Self> {
@@ -14,13 +14,13 @@ impl SessionCookie {
         let attributes = |text: &str| header_value(text).map(|_| text.to_owned());
         Some(Self {
             attributes: section.value_or("attributes", attributes, "Path=/; HttpOnly".to_owned()),
-            name: section.value("name", name)?.value,
+            name: section.value("name", cookie_name)?.value,
         })
     }
 }
 
 /// Cookie names are tokens like header names (RFC 6265 §4.1.1), but keep their case.
-pub(crate) fn name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn cookie_name(text: &str) -> Result<String, BadValue> {
     match header_name(text) {
         Ok(_) => Ok(text.to_owned()),
         Err(_) => invalid("cookie name", text, ""),

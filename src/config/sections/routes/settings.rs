@@ -2,174 +2,174 @@
 
 use std::time::Duration;
 
-use super::policy_settings::{CHANGES, TERMS};
+use super::policy_settings::{CHANGES, POLICIES};
 use crate::schema::forms::{
-    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER, METHOD, NAME, PATH, PATTERN, REFERENCE,
+    CONTENT_TYPE, HOST, HOST_AND_PORT, HOST_NAME, LISTENER_REF, METHOD, NAME, PATH, PATTERN, NAME_REF,
     REPLACEMENT, VALUE, VALUE_PATTERN,
 };
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    Boolean, ByName, Duration as Between, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words,
+use crate::schema::values::ValueType::{
+    Boolean, MapOf, Duration as Between, AnyOf, Integer, Object, List, ObjectList, Fraction, Text, Enum,
 };
 
 pub(crate) static ROUTING: Settings = section(
     "routing",
-    &[key("escaped_slashes", Words(&["check", "refuse", "pass"]))
-        .means(
+    &[key("escaped_slashes", Enum(&["check", "refuse", "pass"]))
+        .doc(
             "Handling of `%2F` and `%5C` in paths: `pass` forwards them undecoded, `refuse` returns 400, \
              `check` forwards them [if unambiguous](routing.md#encoded-slashes).",
         )
-        .or("check")],
+        .default("check")],
 );
 
 pub(crate) static STRIP_PREFIX: Setting<bool> = key("strip_prefix", Boolean)
-    .means("Strip the matched prefix before forwarding.")
-    .or("false")
+    .doc("Strip the matched prefix before forwarding.")
+    .default("false")
     .typed();
 
 pub(crate) static TLS_PASSTHROUGH: Setting<bool> = key("tls_passthrough", Boolean)
-    .means("Relay TLS connections for `hosts` to the upstream [without decrypting them](tls.md#passthrough).")
-    .or("false")
+    .doc("Relay TLS connections for `hosts` to the upstream [without decrypting them](tls.md#passthrough).")
+    .default("false")
     .typed();
 
 pub(crate) static FORWARDED_PREFIX: Setting<bool> = key("forwarded_prefix", Boolean)
-    .means("Send the [removed prefix](routing.md#rewrite-the-url) as `X-Forwarded-Prefix`.")
-    .or("false")
+    .doc("Send the [removed prefix](routing.md#rewrite-the-url) as `X-Forwarded-Prefix`.")
+    .default("false")
     .typed();
 
 pub(crate) static PRESERVE_HOST: Setting<bool> = key("preserve_host", Boolean)
-    .means("Forward the client's `Host` instead of the target's.")
-    .or("true")
+    .doc("Forward the client's `Host` instead of the target's.")
+    .default("true")
     .typed();
 
 pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("0s", "1day"))
-    .means("Per-try timeout for response headers; `0s` disables.")
-    .or_else("upstream's value")
+    .doc("Per-try timeout for response headers; `0s` disables.")
+    .default_doc("upstream's value")
     .typed();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("0s", "1day"))
-    .means("Timeout for stalled bodies during a response; `0s` disables.")
-    .or_else("upstream's value")
+    .doc("Timeout for stalled bodies during a response; `0s` disables.")
+    .default_doc("upstream's value")
     .typed();
 
 pub(crate) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("0s", "1day"))
-    .means("Overall request timeout, including retries; `0s` disables. Overrides shorter [default timeouts](upstreams.md#timeouts).")
-    .or_else("upstream's value")
+    .doc("Overall request timeout, including retries; `0s` disables. Overrides shorter [default timeouts](upstreams.md#timeouts).")
+    .default_doc("upstream's value")
     .typed();
 
 pub(crate) static ROUTE: Settings = section(
     "route",
     &[
-        key("name", Text(&NAME)).means("Unique name.").required(),
+        key("name", Text(&NAME)).doc("Unique name.").required(),
         key("hosts", List(&Text(&HOST)))
-            .means("Hostnames without port, case-insensitive.")
-            .or_else("any"),
-        key("listeners", List(&Text(&LISTENER)))
-            .means("Names of the [listeners](#node-and-listeners) to serve.")
-            .or_else("all"),
-        key("matches", ListOfKeys(&MATCH)).means(
+            .doc("Hostnames without port, case-insensitive.")
+            .default_doc("any"),
+        key("listeners", List(&Text(&LISTENER_REF)))
+            .doc("Names of the [listeners](#node-and-listeners) to serve.")
+            .default_doc("all"),
+        key("matches", ObjectList(&MATCH)).doc(
             "Up to 64 alternative matches, each with the keys `path` to `priority`. Replaces those keys \
              on the route.",
         ),
-        key("upstream", Text(&REFERENCE))
-            .means("Destination. Set one of `upstream`, `upstreams`, `redirect`, `respond`."),
-        key("upstreams", List(&Either(&[Text(&REFERENCE), Keys(&PART)])))
-            .means("Weighted [traffic split](routing.md#split-traffic) (canary) across up to 64 upstreams."),
-        key("mirror", List(&Either(&[Text(&REFERENCE), Keys(&MIRROR)])))
-            .means("[Mirror requests](routing.md#mirror-requests) to up to 16 upstreams."),
+        key("upstream", Text(&NAME_REF))
+            .doc("Destination. Set one of `upstream`, `upstreams`, `redirect`, `respond`."),
+        key("upstreams", List(&AnyOf(&[Text(&NAME_REF), Object(&SPLIT_ENTRY)])))
+            .doc("Weighted [traffic split](routing.md#split-traffic) (canary) across up to 64 upstreams."),
+        key("mirror", List(&AnyOf(&[Text(&NAME_REF), Object(&MIRROR)])))
+            .doc("[Mirror requests](routing.md#mirror-requests) to up to 16 upstreams."),
         RESPONSE_TIMEOUT.key,
         IDLE_TIMEOUT.key,
         TOTAL_TIMEOUT.key,
         STRIP_PREFIX.key,
         FORWARDED_PREFIX.key,
-        key("rewrite", Keys(&REWRITE)).means("Path or `Host` rewrite."),
+        key("rewrite", Object(&REWRITE)).doc("Path or `Host` rewrite."),
         PRESERVE_HOST.key,
         TLS_PASSTHROUGH.key,
-        key("llm", Either(&[Words(&["on", "off"]), Keys(&LLM)]))
-            .means("Read the model of [LLM requests](llm.md#requests), and ask for their usage.")
-            .or_else("`off`"),
-        key("redirect", Keys(&REDIRECT)).means("HTTP redirect. Accepts the path keys of `rewrite`."),
-        key("respond", Keys(&RESPOND))
-            .means("Fixed response.")
+        key("llm", AnyOf(&[Enum(&["on", "off"]), Object(&LLM)]))
+            .doc("Read the model of [LLM requests](llm.md#requests), and ask for their usage.")
+            .default_doc("`off`"),
+        key("redirect", Object(&REDIRECT)).doc("HTTP redirect. Accepts the path keys of `rewrite`."),
+        key("respond", Object(&RESPOND))
+            .doc("Fixed response.")
             .sent_to_clients(),
     ],
 )
-.with(&[&MATCH, &TERMS]);
+.with(&[&MATCH, &POLICIES]);
 
 pub(crate) static INCLUDE_USAGE: Setting<bool> = key("include_usage", Boolean)
-    .means("Add `stream_options.include_usage` to metered chat streams.")
-    .or("true")
+    .doc("Add `stream_options.include_usage` to metered chat streams.")
+    .default("true")
     .typed();
 
 static LLM: Settings = section(
     "llm",
     &[
         INCLUDE_USAGE.key,
-        key("models", ByName(&Text(&REFERENCE)))
-            .means("The [allowed models](llm.md#models), each with its upstream. A name can end in `*`.")
-            .or_else("all"),
+        key("models", MapOf(&Text(&NAME_REF)))
+            .doc("The [allowed models](llm.md#models), each with its upstream. A name can end in `*`.")
+            .default_doc("all"),
     ],
 );
 
 /// What Gateway API allows.
-pub(crate) static PART_WEIGHT: Setting<u32> = key("weight", Integer(0, 1_000_000))
-    .means("Relative weight; 0 receives no traffic.")
-    .or("1")
+pub(crate) static SPLIT_WEIGHT: Setting<u32> = key("weight", Integer(0, 1_000_000))
+    .doc("Relative weight; 0 receives no traffic.")
+    .default("1")
     .typed();
 
 /// One of several upstreams of a route.
-static PART: Settings = section(
+static SPLIT_ENTRY: Settings = section(
     "route_upstream",
     &[
-        key("name", Text(&REFERENCE)).means("Upstream name. Set this or `status`."),
-        PART_WEIGHT.key,
-        key("status", Integer(400, 599)).means("Return this status instead of forwarding."),
-        key("request_headers", Either(&[Words(&["off"]), Keys(&CHANGES)]))
-            .means("Header changes, applied after the route's.")
+        key("name", Text(&NAME_REF)).doc("Upstream name. Set this or `status`."),
+        SPLIT_WEIGHT.key,
+        key("status", Integer(400, 599)).doc("Return this status instead of forwarding."),
+        key("request_headers", AnyOf(&[Enum(&["off"]), Object(&CHANGES)]))
+            .doc("Header changes, applied after the route's.")
             .sent_to_upstreams(),
     ],
 );
 
-pub(crate) static MIRROR_SHARE: Setting<u32> = key("share", Share(0, 1000))
-    .means("Fraction of requests mirrored.")
-    .or("1")
+pub(crate) static MIRROR_SHARE: Setting<u32> = key("share", Fraction(0, 1000))
+    .doc("Fraction of requests mirrored.")
+    .default("1")
     .typed();
 
 static MIRROR: Settings = section(
     "mirror",
     &[
-        key("upstream", Text(&REFERENCE))
-            .means("Mirror destination.")
+        key("upstream", Text(&NAME_REF))
+            .doc("Mirror destination.")
             .required(),
         MIRROR_SHARE.key,
     ],
 );
 
 pub(crate) static PRIORITY: Setting<u16> = key("priority", Integer(0, 10_000))
-    .means("Higher priorities match first, regardless of host and path.")
-    .or("0")
+    .doc("Higher priorities match first, regardless of host and path.")
+    .default("0")
     .typed();
 
 /// The conditions of a match.
 static MATCH: Settings = section(
     "match",
     &[
-        key("path", Text(&PATH)).means("Exact path. Set at most one `path*` key."),
+        key("path", Text(&PATH)).doc("Exact path. Set at most one `path*` key."),
         key("path_prefix", Text(&PATH))
-            .means("Segment prefix: `/api` matches `/api/x`, not `/apix`.")
-            .or_else("`/`"),
-        key("path_starts_with", Text(&PATH)).means("String prefix: `/api` also matches `/apix`."),
-        key("path_regex", Text(&PATTERN)).means("Must match the entire path."),
+            .doc("Segment prefix: `/api` matches `/api/x`, not `/apix`.")
+            .default_doc("`/`"),
+        key("path_starts_with", Text(&PATH)).doc("String prefix: `/api` also matches `/apix`."),
+        key("path_regex", Text(&PATTERN)).doc("Must match the entire path."),
         key("methods", List(&Text(&METHOD)))
-            .means("HTTP methods.")
-            .or_else("any"),
-        key("headers", ByName(&Either(&[Text(&VALUE), Keys(&CONDITION)])))
-            .means("Up to 16 required header values or conditions."),
-        key("query", ByName(&Either(&[Text(&VALUE), Keys(&CONDITION)])))
-            .means("Like `headers`, for query parameters."),
-        key("scheme", Words(&["http", "https"]))
-            .means("Request scheme.")
-            .or_else("any"),
+            .doc("HTTP methods.")
+            .default_doc("any"),
+        key("headers", MapOf(&AnyOf(&[Text(&VALUE), Object(&CONDITION)])))
+            .doc("Up to 16 required header values or conditions."),
+        key("query", MapOf(&AnyOf(&[Text(&VALUE), Object(&CONDITION)])))
+            .doc("Like `headers`, for query parameters."),
+        key("scheme", Enum(&["http", "https"]))
+            .doc("Request scheme.")
+            .default_doc("any"),
         PRIORITY.key,
     ],
 );
@@ -177,9 +177,9 @@ static MATCH: Settings = section(
 static CONDITION: Settings = section(
     "condition",
     &[
-        key("exact", Text(&VALUE)).means("Exact value."),
-        key("regex", Text(&VALUE_PATTERN)).means("Must match the entire value."),
-        key("present", Words(&["true"])).means("Match any value."),
+        key("exact", Text(&VALUE)).doc("Exact value."),
+        key("regex", Text(&VALUE_PATTERN)).doc("Must match the entire value."),
+        key("present", Enum(&["true"])).doc("Match any value."),
     ],
 );
 
@@ -187,58 +187,58 @@ static CONDITION: Settings = section(
 static PATH_CHANGE: Settings = section(
     "path_change",
     &[
-        key("prefix", Text(&PATH)).means("Replaces the matched prefix. Excludes `path` and `regex`."),
-        key("path", Text(&PATH)).means("Replaces the entire path."),
-        key("regex", Text(&PATTERN)).means("Pattern to replace."),
-        key("replacement", Text(&REPLACEMENT)).means("Required with `regex`."),
+        key("prefix", Text(&PATH)).doc("Replaces the matched prefix. Excludes `path` and `regex`."),
+        key("path", Text(&PATH)).doc("Replaces the entire path."),
+        key("regex", Text(&PATTERN)).doc("Pattern to replace."),
+        key("replacement", Text(&REPLACEMENT)).doc("Required with `regex`."),
     ],
 );
 
 static REWRITE: Settings = section(
     "rewrite",
-    &[key("host", Text(&HOST_AND_PORT)).means("`Host` sent upstream.")],
+    &[key("host", Text(&HOST_AND_PORT)).doc("`Host` sent upstream.")],
 )
 .with(&[&PATH_CHANGE]);
 
 pub(crate) static REDIRECT_PORT: Setting<u16> = key("port", Integer(1, 65_535))
-    .means("Redirect port.")
-    .or_else("port of `scheme`, else unchanged")
+    .doc("Redirect port.")
+    .default_doc("port of `scheme`, else unchanged")
     .typed();
 
 static REDIRECT: Settings = section(
     "redirect",
     &[
-        key("status", Words(&["301", "302", "303", "307", "308"]))
-            .means("Response status.")
-            .or("302"),
-        key("scheme", Words(&["http", "https"]))
-            .means("Redirect scheme.")
-            .or_else("unchanged"),
+        key("status", Enum(&["301", "302", "303", "307", "308"]))
+            .doc("Response status.")
+            .default("302"),
+        key("scheme", Enum(&["http", "https"]))
+            .doc("Redirect scheme.")
+            .default_doc("unchanged"),
         key("host", Text(&HOST_NAME))
-            .means("Redirect host.")
-            .or_else("unchanged"),
+            .doc("Redirect host.")
+            .default_doc("unchanged"),
         REDIRECT_PORT.key,
     ],
 )
 .with(&[&PATH_CHANGE]);
 
 pub(crate) static QUOTA: Setting<bool> = key("quota", Boolean)
-    .means("Respond with the caller's [limits and usage](customers.md#let-customers-read-their-quota) as JSON, and charge nothing.")
-    .or("false")
+    .doc("Respond with the caller's [limits and usage](customers.md#let-customers-read-their-quota) as JSON, and charge nothing.")
+    .default("false")
     .typed();
 
 static RESPOND: Settings = section(
     "respond",
     &[
         key("status", Integer(200, 599))
-            .means("Response status.")
-            .or("200"),
+            .doc("Response status.")
+            .default("200"),
         key("body", Text(&VALUE))
-            .means("Body, up to 64 KiB.")
-            .or_else("empty"),
+            .doc("Body, up to 64 KiB.")
+            .default_doc("empty"),
         key("content_type", Text(&CONTENT_TYPE))
-            .means("`Content-Type` header.")
-            .or("text/plain; charset=utf-8"),
+            .doc("`Content-Type` header.")
+            .default("text/plain; charset=utf-8"),
         QUOTA.key,
     ],
 );

@@ -11,7 +11,7 @@ use crate::model::routes::route::{HostMatch, UrlScheme};
 use crate::model::routes::template::Template;
 use crate::request::path::{EscapedSlashes, PathError, normalize};
 use crate::sections::syntax::{is_host_name, plain_path};
-use crate::text::scalars::{Wrong, integer, invalid, shown, wrong};
+use crate::text::scalars::{BadValue, integer, invalid, shown, fail};
 
 /// Longest name or value of a header field or query parameter.
 const VALUE_BYTES_MAX: usize = 4096;
@@ -19,7 +19,7 @@ const VALUE_BYTES_MAX: usize = 4096;
 const BODY_BYTES_MAX: usize = 64 * 1024;
 
 /// Fields that concern one connection (RFC 9110 §7.6.1) or frame a message.
-const OF_ONE_CONNECTION: [&str; 10] = [
+const HOP_BY_HOP_HEADERS: [&str; 10] = [
     "connection",
     "content-length",
     "expect",
@@ -32,7 +32,7 @@ const OF_ONE_CONNECTION: [&str; 10] = [
     "upgrade",
 ];
 /// Fields in which Weir says what it saw, or what became of the request.
-const OWN: [&str; 10] = [
+const RESERVED_HEADERS: [&str; 10] = [
     "forwarded",
     "ratelimit",
     "ratelimit-policy",
@@ -44,10 +44,10 @@ const OWN: [&str; 10] = [
     "x-real-ip",
     "x-request-id",
 ];
-const OWN_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
+const RESERVED_PREFIXES: [&str; 3] = ["ratelimit-", "x-ratelimit-", "x-weir-"];
 
 /// Reads a host that a route answers to, in lower case: host names compare without case (RFC 9110 §4.2.3).
-pub(crate) fn host_match(text: &str) -> Result<HostMatch, Wrong> {
+pub(crate) fn host_match(text: &str) -> Result<HostMatch, BadValue> {
     let host = text.to_ascii_lowercase();
     if let Some(name) = host.strip_prefix("*.")
         && is_host_name(name)
@@ -77,22 +77,22 @@ pub(crate) fn host_match(text: &str) -> Result<HostMatch, Wrong> {
 }
 
 /// Reads a path, which is brought in the form that requests have.
-pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
+pub(crate) fn exact_path(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
-        plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
+        plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
         normal_path(text, slashes)
     }
 }
 
 /// Reads the path prefix of a route, without a trailing slash unless it is `/`.
-pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, Wrong> {
+pub(crate) fn path_prefix(slashes: EscapedSlashes) -> impl Fn(&str) -> Result<String, BadValue> {
     move |text| {
-        let path = plain_path(text).or_else(|why| wrong(why, "use an absolute path, such as `/api`"))?;
+        let path = plain_path(text).or_else(|why| fail(why, "use an absolute path, such as `/api`"))?;
         normal_path(if path.is_empty() { "/" } else { &path }, slashes)
     }
 }
 
-fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, Wrong> {
+fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, BadValue> {
     // Where an encoded slash is to make no difference, no request gets to a path that has one.
     let slashes = match slashes {
         EscapedSlashes::Check | EscapedSlashes::Refuse => EscapedSlashes::Refuse,
@@ -100,21 +100,21 @@ fn normal_path(path: &str, slashes: EscapedSlashes) -> Result<String, Wrong> {
     };
     match normalize(path, slashes) {
         Ok(path) => Ok(path.into_owned()),
-        Err(PathError::EscapedSlash) => wrong(
+        Err(PathError::EscapedSlash) => fail(
             format!(
                 "path `{}` can never match because it contains an encoded slash",
                 shown(path)
             ),
             "set `routing.escaped_slashes: pass`, or change the path",
         ),
-        Err(error) => wrong(format!("invalid path `{}`: {error}", shown(path)), ""),
+        Err(error) => fail(format!("invalid path `{}`: {error}", shown(path)), ""),
     }
 }
 
 /// Reads a regular expression.
-pub(crate) fn pattern(text: &str) -> Result<Pattern, Wrong> {
+pub(crate) fn pattern(text: &str) -> Result<Pattern, BadValue> {
     Pattern::try_new(text).or_else(|error| {
-        wrong(
+        fail(
             format!("invalid regular expression `{}`: {error}", shown(text)),
             "",
         )
@@ -122,43 +122,43 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, Wrong> {
 }
 
 /// Reads a method. Methods compare with case (RFC 9110 §9.1).
-pub(crate) fn method(text: &str) -> Result<Method, Wrong> {
+pub(crate) fn method(text: &str) -> Result<Method, BadValue> {
     let problem = || format!("invalid HTTP method `{}`", shown(text));
     if text.bytes().any(|b| b.is_ascii_lowercase()) {
-        return wrong(problem(), format!("use `{}`", shown(&text.to_ascii_uppercase())));
+        return fail(problem(), format!("use `{}`", shown(&text.to_ascii_uppercase())));
     }
     match Method::from_bytes(text.as_bytes()) {
         Ok(Method::CONNECT | Method::TRACE) => {
-            wrong(format!("{text} requests are rejected before routing"), "")
+            fail(format!("{text} requests are rejected before routing"), "")
         }
         Ok(method) => Ok(method),
-        Err(_) => wrong(problem(), "use a method such as `GET`"),
+        Err(_) => fail(problem(), "use a method such as `GET`"),
     }
 }
 
 /// Reads the name of a header field that a request is matched by.
-pub(crate) fn matched_header(text: &str) -> Result<HeaderName, Wrong> {
+pub(crate) fn matched_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = header_name(text)?;
     if name == http::header::HOST {
-        return wrong("the `Host` header cannot be matched in `headers`", "use `hosts`");
+        return fail("the `Host` header cannot be matched in `headers`", "use `hosts`");
     }
     Ok(name)
 }
 
 /// Reads the name of a header field that a route changes.
-pub(crate) fn changed_header(text: &str) -> Result<HeaderName, Wrong> {
+pub(crate) fn mutable_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = header_name(text)?;
     let text = name.as_str();
-    if OF_ONE_CONNECTION.contains(&text) {
+    if HOP_BY_HOP_HEADERS.contains(&text) {
         let problem = format!("`{text}` is a hop-by-hop or framing header and cannot be modified");
-        return wrong(problem, "remove it, Weir sets it for each connection");
+        return fail(problem, "remove it, Weir sets it for each connection");
     }
-    if OWN.contains(&text) || OWN_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
+    if RESERVED_HEADERS.contains(&text) || RESERVED_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
         let problem = format!("header `{text}` is reserved by Weir");
-        return wrong(problem, "remove it, or choose a different name");
+        return fail(problem, "remove it, or choose a different name");
     }
     if name == http::header::HOST {
-        return wrong(
+        return fail(
             "the `Host` header cannot be modified here",
             "use `rewrite.host` or `preserve_host`",
         );
@@ -168,23 +168,23 @@ pub(crate) fn changed_header(text: &str) -> Result<HeaderName, Wrong> {
 
 /// Reads the name of a request header that a route changes. A route may override the scheme and host that Weir reports, for example
 /// if TLS is terminated in front of it.
-pub(crate) fn changed_request_header(text: &str) -> Result<HeaderName, Wrong> {
+pub(crate) fn mutable_request_header(text: &str) -> Result<HeaderName, BadValue> {
     let name = header_name(text)?;
     if matches!(name.as_str(), "x-forwarded-host" | "x-forwarded-proto") {
         return Ok(name);
     }
-    changed_header(text)
+    mutable_header(text)
 }
 
 /// Why no route can give the header field `name` this `value`; `None` where one can.
 #[must_use]
-pub fn refused_header(name: &str, value: &str) -> Option<String> {
-    let wrong = changed_header(name).err().or_else(|| header_value(value).err());
+pub fn header_change_error(name: &str, value: &str) -> Option<String> {
+    let wrong = mutable_header(name).err().or_else(|| header_value(value).err());
     wrong.map(|wrong| wrong.problem)
 }
 
 /// Reads the name of any header field.
-pub(crate) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
+pub(crate) fn header_name(text: &str) -> Result<HeaderName, BadValue> {
     let name = HeaderName::from_bytes(text.as_bytes()).ok();
     match name.filter(|_| text.len() <= VALUE_BYTES_MAX) {
         Some(name) => Ok(name),
@@ -193,17 +193,17 @@ pub(crate) fn header_name(text: &str) -> Result<HeaderName, Wrong> {
 }
 
 /// Reads a regular expression that values are compared with. As of every value, no message repeats it: it may be a secret.
-pub(crate) fn value_pattern(text: &str) -> Result<Pattern, Wrong> {
-    Pattern::try_new(text).or_else(|error| wrong(format!("invalid regular expression: {error}"), ""))
+pub(crate) fn value_pattern(text: &str) -> Result<Pattern, BadValue> {
+    Pattern::try_new(text).or_else(|error| fail(format!("invalid regular expression: {error}"), ""))
 }
 
 /// Reads the value that a header field gets, which no message repeats.
-pub(crate) fn header_value(text: &str) -> Result<HeaderValue, Wrong> {
+pub(crate) fn header_value(text: &str) -> Result<HeaderValue, BadValue> {
     let value = HeaderValue::from_str(text).ok();
     let plain = text.is_ascii() && text.trim() == text && text.len() <= VALUE_BYTES_MAX;
     match value.filter(|_| plain) {
         Some(value) => Ok(value),
-        None => wrong(
+        None => fail(
             "invalid header value",
             "use printable ASCII without leading or trailing spaces",
         ),
@@ -211,26 +211,26 @@ pub(crate) fn header_value(text: &str) -> Result<HeaderValue, Wrong> {
 }
 
 /// Reads the value that a header field of a request gets, which may be worked out for each.
-pub(crate) fn requested_value(text: &str) -> Result<HeaderValue, Wrong> {
+pub(crate) fn header_template(text: &str) -> Result<HeaderValue, BadValue> {
     check_template(text)?;
     header_value(text)
 }
 
 /// The same of a parameter of its query.
-pub(crate) fn requested_text(text: &str) -> Result<String, Wrong> {
+pub(crate) fn query_template(text: &str) -> Result<String, BadValue> {
     if check_template(text)?.is_some_and(|template| template.has_claims) {
-        return wrong(
+        return fail(
             "JWT claims can only be used in headers",
             "move it to `request_headers`",
         );
     }
-    compared_text(text)
+    field_text(text)
 }
 
-fn check_template(text: &str) -> Result<Option<Template>, Wrong> {
+fn check_template(text: &str) -> Result<Option<Template>, BadValue> {
     match Template::parse(text) {
         Ok(template) => Ok(template),
-        Err(_) => wrong(
+        Err(_) => fail(
             "invalid template expression in `$(…)`",
             "use an expression such as `$(headers.x_user)`, see docs/routing.md",
         ),
@@ -238,15 +238,15 @@ fn check_template(text: &str) -> Result<Option<Template>, Wrong> {
 }
 
 /// Reads a value of a field or parameter, or the name of a parameter. No message repeats it.
-pub(crate) fn compared_text(text: &str) -> Result<String, Wrong> {
+pub(crate) fn field_text(text: &str) -> Result<String, BadValue> {
     if text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
-        return wrong("the text is too long or contains control characters", "");
+        return fail("the text is too long or contains control characters", "");
     }
     Ok(text.to_owned())
 }
 
 /// Reads the status of a redirect.
-pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, Wrong> {
+pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, BadValue> {
     match text {
         "301" | "302" | "303" | "307" | "308" => status(text),
         _ => invalid("redirect status", text, "use 301, 302, 303, 307 or 308"),
@@ -254,21 +254,21 @@ pub(crate) fn redirect_status(text: &str) -> Result<StatusCode, Wrong> {
 }
 
 /// Reads the status of a final response.
-pub(crate) fn status(text: &str) -> Result<StatusCode, Wrong> {
+pub(crate) fn status(text: &str) -> Result<StatusCode, BadValue> {
     let number = integer(200..=599_u16)(text)?;
     StatusCode::from_u16(number).or_else(|_| invalid("status code", text, ""))
 }
 
 /// Reads the status of an error.
-pub(crate) fn error_status(text: &str) -> Result<StatusCode, Wrong> {
+pub(crate) fn error_status(text: &str) -> Result<StatusCode, BadValue> {
     integer(400..=599_u16)(text)?;
     status(text)
 }
 
 /// Reads words for a client, in one line.
-pub(crate) fn one_line(text: &str) -> Result<String, Wrong> {
+pub(crate) fn one_line(text: &str) -> Result<String, BadValue> {
     if text.is_empty() || text.len() > VALUE_BYTES_MAX || text.chars().any(char::is_control) {
-        return wrong(
+        return fail(
             "the message is empty, too long or contains control characters",
             "use a single line of text",
         );
@@ -277,7 +277,7 @@ pub(crate) fn one_line(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads an origin as browsers write it: `scheme://host[:port]`, or `null`. `*` is `None`: every one.
-pub(crate) fn origin(text: &str) -> Result<Option<String>, Wrong> {
+pub(crate) fn origin(text: &str) -> Result<Option<String>, BadValue> {
     const REMEDY: &str = "use `https://example.com`, `*` or `regex: …`";
     let problem = || format!("invalid origin `{}`", shown(text));
     let lower = text.to_ascii_lowercase();
@@ -285,14 +285,14 @@ pub(crate) fn origin(text: &str) -> Result<Option<String>, Wrong> {
         return Ok(Some(lower).filter(|origin| origin != "*"));
     }
     let Some((scheme, authority)) = lower.split_once("://") else {
-        return wrong(problem(), REMEDY);
+        return fail(problem(), REMEDY);
     };
     let is_scheme = scheme.starts_with(|c: char| c.is_ascii_lowercase())
         && scheme
             .bytes()
             .all(|b| b.is_ascii_alphanumeric() || b"+-.".contains(&b));
     if !is_scheme || upstream_host(authority).is_err() {
-        return wrong(problem(), REMEDY);
+        return fail(problem(), REMEDY);
     }
     let port = match scheme {
         "http" => ":80",
@@ -304,13 +304,13 @@ pub(crate) fn origin(text: &str) -> Result<Option<String>, Wrong> {
 }
 
 /// Reads the scheme of a URL.
-pub(crate) fn scheme(text: &str) -> Result<UrlScheme, Wrong> {
+pub(crate) fn scheme(text: &str) -> Result<UrlScheme, BadValue> {
     match text {
         "http" => Ok(UrlScheme::Http),
         "https" => Ok(UrlScheme::Https),
         _ => {
             let remedy = did_you_mean(text, ["http", "https"]);
-            wrong(
+            fail(
                 format!("invalid scheme `{}`: expected `http` or `https`", shown(text)),
                 remedy,
             )
@@ -319,7 +319,7 @@ pub(crate) fn scheme(text: &str) -> Result<UrlScheme, Wrong> {
 }
 
 /// Reads the host of a redirect, which has no port.
-pub(crate) fn redirect_host(text: &str) -> Result<String, Wrong> {
+pub(crate) fn redirect_host(text: &str) -> Result<String, BadValue> {
     match host_match(text) {
         Ok(HostMatch::Exact(host)) => Ok(host),
         _ => invalid(
@@ -331,7 +331,7 @@ pub(crate) fn redirect_host(text: &str) -> Result<String, Wrong> {
 }
 
 /// Reads the Host that an upstream sees: `HOST` or `HOST:PORT`.
-pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, Wrong> {
+pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, BadValue> {
     let authority = text.parse::<Authority>().ok();
     let plain = |authority: &Authority| {
         let port_fits = match authority.as_str().strip_prefix(authority.host()) {
@@ -348,23 +348,23 @@ pub(crate) fn upstream_host(text: &str) -> Result<HeaderValue, Wrong> {
 }
 
 /// Reads the body of a fixed response.
-pub(crate) fn body(text: &str) -> Result<String, Wrong> {
+pub(crate) fn body(text: &str) -> Result<String, BadValue> {
     if text.len() > BODY_BYTES_MAX {
         let problem = format!("the body is too large ({} bytes)", text.len());
-        return wrong(problem, format!("the maximum is {BODY_BYTES_MAX}"));
+        return fail(problem, format!("the maximum is {BODY_BYTES_MAX}"));
     }
     Ok(text.to_owned())
 }
 
 /// Reads what becomes of encoded slashes.
-pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, Wrong> {
+pub(crate) fn escaped_slashes(text: &str) -> Result<EscapedSlashes, BadValue> {
     match text {
         "check" => Ok(EscapedSlashes::Check),
         "refuse" => Ok(EscapedSlashes::Refuse),
         "pass" => Ok(EscapedSlashes::Pass),
         _ => {
             let remedy = did_you_mean(text, ["check", "refuse", "pass"]);
-            wrong(
+            fail(
                 format!(
                     "invalid value `{}`: expected `check`, `refuse` or `pass`",
                     shown(text)

@@ -5,9 +5,9 @@ use std::time::Duration;
 use weir_rules::{SyncMode, WindowLimit};
 
 use crate::Config;
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
-use crate::schema::section_reader::Found;
+use crate::schema::section_reader::Spanned;
 
 /// Above this, a crash costs its part of the limit for longer than operators wait.
 pub const LONG_WINDOW: Duration = Duration::from_secs(3600);
@@ -15,23 +15,23 @@ pub const LONG_WINDOW: Duration = Duration::from_secs(3600);
 /// Reports what the bounded mode cannot promise of a rule that is decided by `mode`.
 pub(crate) fn check_windows(
     mode: SyncMode,
-    windows: &[Found<WindowLimit>],
+    windows: &[Spanned<WindowLimit>],
     bounded: &BoundedConfig,
-    report: &Report,
+    report: &ErrorCollector,
 ) {
     if mode != SyncMode::Bounded || bounded.allow_long_windows {
         return;
     }
-    let long = |found: &&Found<WindowLimit>| found.value.period.nominal() > LONG_WINDOW;
+    let long = |found: &&Spanned<WindowLimit>| found.value.period.nominal() > LONG_WINDOW;
     for found in windows.iter().filter(long) {
-        report.wrong(&found.at, too_long(found.value), LONG_WINDOW_REMEDY);
+        report.error(&found.at, too_long_message(found.value), LONG_WINDOW_REMEDY);
     }
 }
 
 const LONG_WINDOW_REMEDY: &str =
     "use windows of at most one hour, set `bounded.allow_long_windows: true`, or change the rule's `mode`";
 
-fn too_long(window: WindowLimit) -> String {
+fn too_long_message(window: WindowLimit) -> String {
     format!(
         "window {window} is too long for bounded mode: a crashed node's tokens are lost until the window \
          ends"
@@ -42,27 +42,27 @@ impl Config {
     /// Why the mode of the cluster cannot become `mode` while this configuration holds: the same as what a check
     /// of it would say, in a sentence. `None` where nothing stands against it.
     #[must_use]
-    pub fn objection_to(&self, mode: SyncMode) -> Option<String> {
-        let following = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
-        let mut objections = following().filter_map(|rule| Some((rule, rule.objection_to(mode)?)));
-        if let Some((rule, (_, objection))) = objections.next() {
+    pub fn mode_conflict(&self, mode: SyncMode) -> Option<String> {
+        let inheriting = || self.limits.rules.iter().filter(|rule| rule.mode.is_none());
+        let mut conflicts = inheriting().filter_map(|rule| Some((rule, rule.objection_to(mode)?)));
+        if let Some((rule, (_, conflict))) = conflicts.next() {
             return Some(format!(
-                "rule `{}`: {objection}; set `mode: gossip` on the rule",
+                "rule `{}`: {conflict}; set `mode: gossip` on the rule",
                 rule.name
             ));
         }
         if mode == SyncMode::Bounded
-            && let Some(tier) = following().find(|rule| rule.shares_counters)
+            && let Some(tier) = inheriting().find(|rule| rule.shares_counters)
         {
-            let (name, objection) = (&tier.name, SHARED_IN_BOUNDED);
+            let (name, conflict) = (&tier.name, SHARED_COUNTERS_ERROR);
             return Some(format!(
-                "rule `{name}`: {objection}; set `mode: gossip` on the rule"
+                "rule `{name}`: {conflict}; set `mode: gossip` on the rule"
             ));
         }
         if mode != SyncMode::Bounded || self.bounded.allow_long_windows {
             return None;
         }
-        let windows = following().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
+        let windows = inheriting().flat_map(|rule| rule.counted_windows().map(move |window| (rule, window)));
         let long = windows
             .into_iter()
             .find(|(_, window)| window.period.nominal() > LONG_WINDOW);
@@ -70,12 +70,12 @@ impl Config {
             format!(
                 "rule `{}`: {}; {LONG_WINDOW_REMEDY}",
                 rule.name,
-                too_long(*window)
+                too_long_message(*window)
             )
         })
     }
 }
 
 /// Why bounded mode cannot honor `counters: shared`.
-pub(crate) const SHARED_IN_BOUNDED: &str =
+pub(crate) const SHARED_COUNTERS_ERROR: &str =
     "bounded mode allocates tokens by one limit per counter, so tiers cannot share counters";

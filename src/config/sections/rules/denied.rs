@@ -3,56 +3,56 @@
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde_json::{Value, json};
-use weir_rules::DeniedAnswer;
+use weir_rules::DenialResponse;
 
 use crate::schema::section_reader::Section;
-use crate::sections::routes::values::{changed_header, header_value};
-use crate::text::scalars::{Wrong, integer, wrong};
+use crate::sections::routes::values::{mutable_header, header_value};
+use crate::text::scalars::{BadValue, integer, fail};
 
 /// Longest message: a page of text.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Reads the answer of a rule that denies; Kong's where it says nothing.
-pub(crate) fn read(section: &mut Section<'_>) -> DeniedAnswer {
+pub(crate) fn read(section: &mut Section<'_>) -> DenialResponse {
     let mut section = section.section("denied");
-    let standard = DeniedAnswer::default();
-    let answer = DeniedAnswer {
-        status: section.value_or("status", status, standard.status),
-        message: section.value_or("message", message, standard.message),
+    let defaults = DenialResponse::default();
+    let response = DenialResponse {
+        status: section.value_or("status", status, defaults.status),
+        message: section.value_or("message", message, defaults.message),
         content_type: section.optional_value("content_type", media_type),
         headers: headers(section.section("headers")),
     };
     section.finish();
-    answer
+    response
 }
 
-fn status(text: &str) -> Result<StatusCode, Wrong> {
+fn status(text: &str) -> Result<StatusCode, BadValue> {
     let status = integer(400..=599u16)(text)?;
     Ok(StatusCode::from_u16(status).expect("the range is one of statuses"))
 }
 
-fn message(text: &str) -> Result<String, Wrong> {
+fn message(text: &str) -> Result<String, BadValue> {
     let is_plain = !text
         .chars()
         .any(|char| char.is_control() && !matches!(char, '\n' | '\t'));
     if is_plain && text.len() <= MESSAGE_BYTES_MAX {
         Ok(text.to_owned())
     } else {
-        wrong(
+        fail(
             "the message is too long or contains control characters",
             format!("use at most {MESSAGE_BYTES_MAX} bytes of text"),
         )
     }
 }
 
-fn media_type(text: &str) -> Result<HeaderValue, Wrong> {
+fn media_type(text: &str) -> Result<HeaderValue, BadValue> {
     let value = header_value(text)?;
     let essence = text.split(';').next().unwrap_or_default();
     match essence.trim_end().split_once('/') {
         Some((kind, subtype)) if !kind.is_empty() && !subtype.is_empty() && !essence.contains(',') => {
             Ok(value)
         }
-        _ => wrong(
+        _ => fail(
             format!("invalid media type `{text}`"),
             "use a type such as `application/json`",
         ),
@@ -63,7 +63,7 @@ fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
     let mut headers: Vec<(HeaderName, HeaderValue)> = Vec::new();
     for key in section.keys() {
         let value = section.value(key, header_value);
-        match changed_header(key) {
+        match mutable_header(key) {
             Ok(name) if name == CONTENT_TYPE => {
                 section.reject(
                     key,
@@ -75,7 +75,7 @@ fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
                 section.reject(key, "duplicate key", "remove one of them");
             }
             Ok(name) => headers.extend(value.map(|found| (name, found.value))),
-            Err(Wrong { problem, remedy }) => section.reject(key, problem, remedy),
+            Err(BadValue { problem, remedy }) => section.reject(key, problem, remedy),
         }
     }
     section.finish();
@@ -84,17 +84,17 @@ fn headers(mut section: Section<'_>) -> Vec<(HeaderName, HeaderValue)> {
 }
 
 /// As a file would say it; nothing where it is Kong's.
-pub(crate) fn to_json(answer: &DeniedAnswer) -> Value {
-    if *answer == DeniedAnswer::default() {
+pub(crate) fn to_json(response: &DenialResponse) -> Value {
+    if *response == DenialResponse::default() {
         return Value::Null;
     }
     let text = |value: &HeaderValue| value.to_str().unwrap_or_default().to_owned();
-    let headers = answer.headers.iter();
+    let headers = response.headers.iter();
     let headers = headers.map(|(name, value)| (name.to_string(), Value::from(text(value))));
     json!({
-        "status": answer.status.as_u16(),
-        "message": answer.message,
-        "content_type": answer.content_type.as_ref().map(text),
+        "status": response.status.as_u16(),
+        "message": response.message,
+        "content_type": response.content_type.as_ref().map(text),
         "headers": Value::Object(headers.collect()),
     })
 }

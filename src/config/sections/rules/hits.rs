@@ -5,34 +5,34 @@ use std::sync::Arc;
 
 use http::{HeaderName, Method};
 use serde_json::{Value, json};
-use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, Statuses, TokenCost, WindowLimit};
+use weir_rules::{Hits, LimitKind, Money, RequestHits, RuleScope, StatusRange, TokenCost, WindowLimit};
 
 use super::{settings as keys, token_costs};
-use crate::diagnostics::error::{At, Report};
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::Names;
+use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::NameRegistry;
 use crate::sections::routes::values::{matched_header, method};
-use crate::sections::syntax::{hits, rule_text};
-use crate::text::scalars::Wrong;
+use crate::sections::syntax::{hits, parse_rule};
+use crate::text::scalars::BadValue;
 
 /// What a rule says of the hits of its requests.
-pub(crate) struct WrittenHits {
+pub(crate) struct HitsConfig {
     /// Those of a request unless it says otherwise.
-    pub(crate) all: Hits,
+    pub(crate) default_cost: Hits,
     pub(crate) sources: RequestHits,
     pub(crate) usage: Option<Arc<TokenCost>>,
     /// The place of `hold: false`.
-    pub(crate) unheld: Option<At>,
+    pub(crate) no_hold_at: Option<Location>,
     /// Every number, which has to fit the windows.
-    numbers: Vec<Found<Hits>>,
-    by_route: Vec<(String, Found<Hits>)>,
+    costs: Vec<Spanned<Hits>>,
+    by_route: Vec<(String, Spanned<Hits>)>,
 }
 
 /// Reads what a request costs, and where else that stands.
-pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Report) -> WrittenHits {
-    let hits = token_costs::in_unit(counts_money, hits);
+pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> HitsConfig {
+    let hits = token_costs::with_dollars(counts_money, hits);
     if !section.is_section("hits") {
-        return WrittenHits::new(section.value("hits", hits), RequestHits::default());
+        return HitsConfig::new(section.value("hits", hits), RequestHits::default());
     }
     let mut section = section.section("hits");
     let all = section.value("all", hits);
@@ -42,7 +42,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Repor
         "statuses",
         "add at least one status, or remove the key to count all responses",
     );
-    let statuses = section.values("statuses", rule_text);
+    let statuses = section.values("statuses", parse_rule);
     let mut sources = RequestHits {
         by_method: by_method
             .iter()
@@ -51,7 +51,7 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Repor
         request_header: header(&mut section, "request_header"),
         response_header: header(&mut section, "response_header"),
         hides_response_header: section.read(&keys::HIDE_RESPONSE_HEADER),
-        statuses: statuses.map_or_else(Vec::new, Found::into_values),
+        statuses: statuses.map_or_else(Vec::new, Spanned::into_values),
     };
     if sources.hides_response_header && sources.response_header.is_none() {
         section.reject(
@@ -62,44 +62,44 @@ pub(crate) fn read(section: &mut Section<'_>, counts_money: bool, report: &Repor
     }
     let usage = token_costs::read(&mut section, report);
     if usage.is_some() {
-        sources.statuses = vec![Statuses::ALL];
+        sources.statuses = vec![StatusRange::ALL];
     }
-    let unheld = section
+    let no_hold_at = section
         .find(&keys::HOLD)
         .filter(|found| !found.value)
         .map(|found| found.at);
-    if let Some(at) = unheld
+    if let Some(at) = no_hold_at
         .as_ref()
         .filter(|_| usage.is_some() || !sources.is_known_later())
     {
-        report.wrong(
+        report.error(
             at,
             "applies only to `statuses` and `response_header`",
             "remove this key",
         );
     }
     section.finish();
-    let mut written = WrittenHits::new(all, sources);
-    written.unheld = unheld;
-    written.usage = usage;
-    written
-        .numbers
+    let mut config = HitsConfig::new(all, sources);
+    config.no_hold_at = no_hold_at;
+    config.usage = usage;
+    config
+        .costs
         .extend(by_method.into_iter().map(|(_, found)| found));
-    written
-        .numbers
+    config
+        .costs
         .extend(by_route.iter().map(|(_, found)| found.clone()));
-    written.by_route = by_route;
-    written
+    config.by_route = by_route;
+    config
 }
 
-impl WrittenHits {
-    fn new(all: Option<Found<Hits>>, sources: RequestHits) -> Self {
+impl HitsConfig {
+    fn new(all: Option<Spanned<Hits>>, sources: RequestHits) -> Self {
         Self {
-            all: all.as_ref().map_or(Hits::ONE, |found| found.value),
+            default_cost: all.as_ref().map_or(Hits::ONE, |found| found.value),
             sources,
             usage: None,
-            unheld: None,
-            numbers: all.into_iter().collect(),
+            no_hold_at: None,
+            costs: all.into_iter().collect(),
             by_route: Vec::new(),
         }
     }
@@ -108,19 +108,19 @@ impl WrittenHits {
     pub(crate) fn route_costs(
         &self,
         scope: &RuleScope,
-        names: &mut Names,
-        report: &Report,
+        names: &mut NameRegistry,
+        report: &ErrorCollector,
     ) -> BTreeMap<String, Hits> {
         for (route, found) in &self.by_route {
             if matches!(scope, RuleScope::Routes(routes) if !routes.contains(route)) {
                 let problem = format!("the rule does not apply to route `{route}`");
-                report.wrong(
+                report.error(
                     &found.at,
                     problem,
                     "add it to the rule's `route`, or remove this key",
                 );
             } else {
-                names.routes_wanted.push(Found {
+                names.route_refs.push(Spanned {
                     value: route.clone(),
                     at: found.at.clone(),
                 });
@@ -133,15 +133,15 @@ impl WrittenHits {
     }
 
     /// What a request costs has to fit each of the windows.
-    pub(crate) fn check(&self, windows: &[Found<WindowLimit>], report: &Report) {
-        let is_pool = |found: &Found<WindowLimit>| {
+    pub(crate) fn check(&self, windows: &[Spanned<WindowLimit>], report: &ErrorCollector) {
+        let is_pool = |found: &Spanned<WindowLimit>| {
             matches!(
                 found.value.kind(),
                 LimitKind::Bucket { .. } | LimitKind::Concurrency
             )
         };
-        if let Some(at) = self.unheld.as_ref().filter(|_| windows.iter().any(is_pool)) {
-            report.wrong(
+        if let Some(at) = self.no_hold_at.as_ref().filter(|_| windows.iter().any(is_pool)) {
+            report.error(
                 at,
                 "cannot be combined with `rate` or `concurrent`",
                 "use `windows`, or remove this key",
@@ -151,7 +151,7 @@ impl WrittenHits {
             return;
         };
         for hits in self
-            .numbers
+            .costs
             .iter()
             .filter(|hits| u64::from(hits.value.get()) > limit)
         {
@@ -160,21 +160,21 @@ impl WrittenHits {
                 _ => hits.to_string(),
             });
             let problem = format!("a cost of {cost} per request exceeds the limit of {limit}");
-            report.wrong(&hits.at, problem, "lower the cost or raise the limit");
+            report.error(&hits.at, problem, "lower the cost or raise the limit");
         }
     }
 }
 
 fn by_method(
     mut section: Section<'_>,
-    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
-) -> Vec<(Method, Found<Hits>)> {
+    hits: impl Fn(&str) -> Result<Hits, BadValue> + Copy,
+) -> Vec<(Method, Spanned<Hits>)> {
     let mut methods = Vec::new();
     for key in section.keys() {
         let found = section.value(key, hits);
         match method(key) {
             Ok(method) => methods.extend(found.map(|found| (method, found))),
-            Err(Wrong { problem, remedy }) => section.reject(key, problem, remedy),
+            Err(BadValue { problem, remedy }) => section.reject(key, problem, remedy),
         }
     }
     section.finish();
@@ -184,8 +184,8 @@ fn by_method(
 
 fn by_route(
     mut section: Section<'_>,
-    hits: impl Fn(&str) -> Result<Hits, Wrong> + Copy,
-) -> Vec<(String, Found<Hits>)> {
+    hits: impl Fn(&str) -> Result<Hits, BadValue> + Copy,
+) -> Vec<(String, Spanned<Hits>)> {
     let keys = section.keys().into_iter();
     let routes = keys
         .filter_map(|key| Some((key.to_owned(), section.value(key, hits)?)))

@@ -1,11 +1,11 @@
 //! Serializes rules, as in the file and as input of the cluster digest.
 
 use serde_json::{Value, json};
-use weir_rules::{CountBy, Missing, Rule, RuleScope, Who};
+use weir_rules::{CountBy, MissingPolicy, Rule, RuleScope, Selector};
 
 use super::{limit_kinds, options, token_costs};
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::selector::Selector;
+use crate::model::rules::selector::RuleSelector;
 use crate::text::format::period_text;
 
 /// The rules of a file, as it would say them.
@@ -23,7 +23,7 @@ pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
         if let Some(usage) = &rule.usage {
             (json["hits"]["usage"], json["hits"]["prices"]) = token_costs::to_json(usage);
         }
-        add_newer_settings(rule, &mut json);
+        add_extended_settings(rule, &mut json);
         json
     };
     own.map(with_tiers).collect()
@@ -31,16 +31,16 @@ pub(crate) fn all_to_json(rules: &[RuleDefinition]) -> Value {
 
 /// Adds the settings that the released [`Rule`] lacks, except `usage`. A default must add nothing, or the digest would differ from
 /// that of earlier versions.
-fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
+fn add_extended_settings(rule: &RuleDefinition, json: &mut Value) {
     for (key, list) in [
         ("for", &rule.only),
         ("exempt", &rule.exempt),
         ("deny", &rule.deny),
     ] {
-        let newer = list.iter().filter(|it| it.is_newer());
-        let newer: Vec<Value> = newer.map(|it| it.to_string().into()).collect();
-        if !newer.is_empty() {
-            json[key] = [json[key].as_array().cloned().unwrap_or_default(), newer]
+        let extended = list.iter().filter(|it| it.is_extended());
+        let extended: Vec<Value> = extended.map(|it| it.to_string().into()).collect();
+        if !extended.is_empty() {
+            json[key] = [json[key].as_array().cloned().unwrap_or_default(), extended]
                 .concat()
                 .into();
         }
@@ -48,15 +48,15 @@ fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
     if rule.shares_counters {
         json["counters"] = "shared".into();
     }
-    if rule.reports {
+    if rule.reports_usage {
         json["report"] = rule
             .report_period
             .map_or(true.into(), |period| period_text(period).into());
     }
-    if json["hits"].is_number() && !(rule.holds && rule.hits_by_route.is_empty()) {
+    if json["hits"].is_number() && !(rule.holds_hits && rule.hits_by_route.is_empty()) {
         json["hits"] = json!({"all": json["hits"]});
     }
-    if !rule.holds {
+    if !rule.holds_hits {
         json["hits"]["hold"] = false.into();
     }
     if !rule.hits_by_route.is_empty() {
@@ -66,8 +66,8 @@ fn add_newer_settings(rule: &RuleDefinition, json: &mut Value) {
 }
 
 /// Returns the texts of `rules` for the configuration digest, in the form and order that all versions use.
-pub(crate) fn digest_texts(rules: &[RuleDefinition], who: impl Fn(&Who) -> String) -> Vec<String> {
-    let mut texts: Vec<_> = rules.iter().map(|rule| digest_text(rule, &who)).collect();
+pub(crate) fn digest_texts(rules: &[RuleDefinition], describe: impl Fn(&Selector) -> String) -> Vec<String> {
+    let mut texts: Vec<_> = rules.iter().map(|rule| digest_text(rule, &describe)).collect();
     texts.sort_unstable();
     let mut by_name: Vec<_> = rules.iter().collect();
     by_name.sort_unstable_by_key(|rule| &rule.name);
@@ -78,8 +78,8 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], who: impl Fn(&Who) -> Strin
     for rule in by_name {
         let blank = json!({"extends": rule.name, "hits": 1});
         let mut json = blank.clone();
-        add_newer_settings(rule, &mut json);
-        if json != blank || rule.within.iter().any(Selector::is_newer) {
+        add_extended_settings(rule, &mut json);
+        if json != blank || rule.within.iter().any(RuleSelector::is_extended) {
             texts.push(json.to_string());
         }
     }
@@ -88,8 +88,8 @@ pub(crate) fn digest_texts(rules: &[RuleDefinition], who: impl Fn(&Who) -> Strin
 
 /// A text that two rules share exactly when they say the same, as far as `who` tells those apart whom they name; the order of
 /// windows says nothing.
-fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) -> String {
-    let mut json = to_json(rule, who);
+fn digest_text(rule: &Rule, describe: impl Fn(&Selector) -> String) -> String {
+    let mut json = to_json(rule, describe);
     json["overrides"] = json!(rule.overrides);
     if let Some(Value::Array(windows)) = json.get_mut("windows") {
         windows.sort_unstable_by_key(ToString::to_string);
@@ -106,24 +106,24 @@ fn digest_text(rule: &Rule, who: impl Fn(&Who) -> String) -> String {
 }
 
 /// Those who are named; null for nobody.
-pub(crate) fn listed(named: &[Who]) -> Value {
-    listed_by(named, ToString::to_string)
+pub(crate) fn selectors_json(selectors: &[Selector]) -> Value {
+    selectors_json_with(selectors, ToString::to_string)
 }
 
-fn to_json(rule: &Rule, who: impl Fn(&Who) -> String) -> Value {
+fn to_json(rule: &Rule, describe: impl Fn(&Selector) -> String) -> Value {
     let mut json = json!({
         "name": rule.name,
         "by": rule.count_by.to_string(),
         "missing": match rule.missing {
-            Missing::Ip => None,
-            Missing::Skip => Some("skip"),
-            Missing::Deny => Some("deny"),
+            MissingPolicy::Ip => None,
+            MissingPolicy::Skip => Some("skip"),
+            MissingPolicy::Deny => Some("deny"),
         },
         "ipv4_prefix": rule.ipv4_prefix,
         "ipv6_prefix": rule.ipv6_prefix,
-        "for": listed_by(&rule.only, &who),
-        "exempt": listed_by(&rule.exempt, &who),
-        "deny": listed_by(&rule.deny, &who),
+        "for": selectors_json_with(&rule.only, &describe),
+        "exempt": selectors_json_with(&rule.exempt, &describe),
+        "deny": selectors_json_with(&rule.deny, &describe),
         "one_of": rule.one_of,
         "mode": rule.mode,
     });
@@ -148,9 +148,9 @@ fn override_to_json(rule: &RuleDefinition) -> Value {
     json
 }
 
-fn listed_by(named: &[Who], who: impl Fn(&Who) -> String) -> Value {
-    match named {
+fn selectors_json_with(selectors: &[Selector], describe: impl Fn(&Selector) -> String) -> Value {
+    match selectors {
         [] => Value::Null,
-        some => some.iter().map(who).collect(),
+        some => some.iter().map(describe).collect(),
     }
 }

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use weir_rules::{Limit, LimitKind, RuleError, WindowLimit};
 
 use super::settings as keys;
-use super::token_costs::in_unit;
-use crate::diagnostics::error::{At, Report};
-use crate::schema::section_reader::{Found, Section};
+use super::token_costs::with_dollars;
+use crate::diagnostics::error::{Location, ErrorCollector};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::syntax::window_limit;
 use crate::text::format::{period_text, text};
 use crate::text::scalars::{duration, integer};
@@ -23,8 +23,8 @@ const BAN_DURATIONS: std::ops::RangeInclusive<Duration> =
 pub(crate) fn read(
     section: &mut Section<'_>,
     counts_money: bool,
-    report: &Report,
-) -> Vec<Found<WindowLimit>> {
+    report: &ErrorCollector,
+) -> Vec<Spanned<WindowLimit>> {
     let limits = [
         bucket(section, counts_money, report),
         concurrency(section),
@@ -34,9 +34,9 @@ pub(crate) fn read(
     limits.into_iter().flatten().collect()
 }
 
-fn bucket(section: &mut Section<'_>, counts_money: bool, report: &Report) -> Option<Found<WindowLimit>> {
-    let rate = section.value("rate", in_unit(counts_money, window_limit));
-    let burst = section.value("burst", in_unit(counts_money, &integer(1..=keys::BURST_MAX)));
+fn bucket(section: &mut Section<'_>, counts_money: bool, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
+    let rate = section.value("rate", with_dollars(counts_money, window_limit));
+    let burst = section.value("burst", with_dollars(counts_money, &integer(1..=keys::BURST_MAX)));
     if section.has("burst") && !section.has("rate") {
         let remedy = "set `rate`, such as `10/second`, or remove this key";
         section.reject("burst", "requires `rate`", remedy);
@@ -45,17 +45,17 @@ fn bucket(section: &mut Section<'_>, counts_money: bool, report: &Report) -> Opt
     let (size, at) = burst.map_or((rate.value.limit.hits(), rate.at.clone()), |burst| {
         (burst.value, burst.at)
     });
-    let value = checked(rate.value.with_burst(size), &at, report)?;
-    Some(Found { value, at: rate.at })
+    let value = ok_or_report(rate.value.with_burst(size), &at, report)?;
+    Some(Spanned { value, at: rate.at })
 }
 
-fn concurrency(section: &mut Section<'_>) -> Option<Found<WindowLimit>> {
-    let Found { value, at } = section.value("concurrent", integer(1..=keys::CONCURRENT_MAX))?;
+fn concurrency(section: &mut Section<'_>) -> Option<Spanned<WindowLimit>> {
+    let Spanned { value, at } = section.value("concurrent", integer(1..=keys::CONCURRENT_MAX))?;
     let value = WindowLimit::concurrent(Limit::try_new(value)?);
-    Some(Found { value, at })
+    Some(Spanned { value, at })
 }
 
-fn queue(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> {
+fn queue(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
     let (is_set, mut section) = (parent.has("queue"), parent.section("queue"));
     if is_set {
         section.require("wait", "set the longest wait, such as `1s`");
@@ -66,12 +66,12 @@ fn queue(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>
     );
     section.finish();
     let wait = wait?;
-    let value = checked(WindowLimit::queue(requests_max, wait.value), &wait.at, report)?;
-    let at = parent.at_of("queue");
-    Some(Found { value, at })
+    let value = ok_or_report(WindowLimit::queue(requests_max, wait.value), &wait.at, report)?;
+    let at = parent.locate("queue");
+    Some(Spanned { value, at })
 }
 
-fn ban(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> {
+fn ban(parent: &mut Section<'_>, report: &ErrorCollector) -> Option<Spanned<WindowLimit>> {
     let (is_set, mut section) = (parent.has("ban"), parent.section("ban"));
     if is_set {
         section.require("after", "set the number of denials, such as `20/minute`");
@@ -83,14 +83,14 @@ fn ban(parent: &mut Section<'_>, report: &Report) -> Option<Found<WindowLimit>> 
     );
     section.finish();
     let (after, length) = after.zip(length)?;
-    let value = checked(after.value.with_ban(length.value), &length.at, report)?;
-    let at = parent.at_of("ban");
-    Some(Found { value, at })
+    let value = ok_or_report(after.value.with_ban(length.value), &length.at, report)?;
+    let at = parent.locate("ban");
+    Some(Spanned { value, at })
 }
 
-fn checked(limit: Result<WindowLimit, RuleError>, at: &At, report: &Report) -> Option<WindowLimit> {
+fn ok_or_report(limit: Result<WindowLimit, RuleError>, at: &Location, report: &ErrorCollector) -> Option<WindowLimit> {
     limit
-        .map_err(|RuleError(problem)| report.wrong(at, problem, ""))
+        .map_err(|RuleError(problem)| report.error(at, problem, ""))
         .ok()
 }
 

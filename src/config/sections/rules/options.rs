@@ -5,10 +5,10 @@ use weir_rules::{Algorithm, FailPolicy, Hits, RequestHits, Rule, RuleOptions, Sy
 
 use super::{denied, hits, settings as keys};
 use crate::diagnostics::suggestions;
-use crate::schema::section_reader::{Found, Section};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::replication::bounded::without_share;
-use crate::sections::syntax::{overflow, rule_text};
-use crate::text::scalars::Wrong;
+use crate::sections::syntax::{overflow, parse_rule};
+use crate::text::scalars::BadValue;
 
 /// Reads the options of a rule that is decided by `mode`.
 pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits) -> RuleOptions {
@@ -17,20 +17,20 @@ pub(crate) fn read(section: &mut Section<'_>, mode: SyncMode, hits: RequestHits)
         hits,
         shadow: section.read(&keys::SHADOW),
         denied: denied::read(section).into(),
-        headers: section.optional_value("headers", rule_text),
+        headers: section.optional_value("headers", parse_rule),
         fails: FailPolicy {
             overflow: section.optional_value("overflow", overflow),
             without_share: section.optional_value("when_without_share", without_share),
         },
     };
-    if let Some((key, objection)) = options.objection_to(mode) {
-        section.reject(key, objection, "set `mode: gossip` on the rule");
+    if let Some((key, conflict)) = options.objection_to(mode) {
+        section.reject(key, conflict, "set `mode: gossip` on the rule");
     }
     options
 }
 
-fn algorithm(text: &str) -> Result<Algorithm, Wrong> {
-    rule_text(text).map_err(|wrong| Wrong {
+fn algorithm(text: &str) -> Result<Algorithm, BadValue> {
+    parse_rule(text).map_err(|wrong| BadValue {
         remedy: suggestions::algorithm(text).to_owned(),
         ..wrong
     })
@@ -40,7 +40,7 @@ fn algorithm(text: &str) -> Result<Algorithm, Wrong> {
 pub(crate) fn check_limits(
     section: &Section<'_>,
     (options, hits): (&RuleOptions, Hits),
-    limits: &[Found<WindowLimit>],
+    limits: &[Spanned<WindowLimit>],
 ) {
     // Overrides can have limits that the rule lacks.
     if limits.is_empty() || section.has("overrides") {
@@ -60,7 +60,7 @@ pub(crate) fn check_limits(
 pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
     let options = &rule.options;
     json["hits"] = hits::to_json(rule.hits, &options.hits);
-    let said = json!({
+    let fields = json!({
         "algorithm": Some(options.algorithm).filter(|algorithm| *algorithm != Algorithm::Fixed).map(|algorithm| algorithm.to_string()),
         "shadow": options.shadow.then_some(true),
         "denied": denied::to_json(&options.denied),
@@ -68,8 +68,8 @@ pub(crate) fn add_json(rule: &Rule, json: &mut Value) {
         "overflow": options.fails.overflow,
         "when_without_share": options.fails.without_share.map(|fallback| fallback.to_string()),
     });
-    let said = said.as_object().map_or_else(Map::new, Clone::clone);
-    for (key, value) in said.into_iter().filter(|(_, value)| !value.is_null()) {
+    let fields = fields.as_object().map_or_else(Map::new, Clone::clone);
+    for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
         json[key] = value;
     }
 }

@@ -4,37 +4,37 @@ use std::collections::HashMap;
 
 use weir_rules::{Rule, SyncMode, TokenCost, WindowLimit};
 
-use super::bounded_mode::SHARED_IN_BOUNDED;
-use super::hits::WrittenHits;
-use super::positions::{Places, Written};
+use super::bounded_mode::SHARED_COUNTERS_ERROR;
+use super::hits::HitsConfig;
+use super::positions::{RuleLocations, ParsedRule};
 use super::{limit_kinds, selectors, windows};
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
-use crate::model::rules::selector::Selector;
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::{Names, unique_name};
-use crate::text::scalars::{Wrong, invalid};
+use crate::model::rules::selector::RuleSelector;
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::{NameRegistry, unique_name};
+use crate::text::scalars::{BadValue, invalid};
 
 /// What takes the place of a rule for some.
-pub(crate) struct Override {
+pub(crate) struct TierConfig {
     name: String,
-    only: Vec<Selector>,
+    only: Vec<RuleSelector>,
     shares_counters: bool,
-    windows: Vec<Found<WindowLimit>>,
-    places: Places,
+    windows: Vec<Spanned<WindowLimit>>,
+    locations: RuleLocations,
 }
 
-impl Override {
+impl TierConfig {
     /// The rule that takes the place of `rule`. It says the same but for its name, its windows and whom it applies to.
-    pub(crate) fn of(self, rule: &RuleDefinition, report: &Report) -> Written {
-        let is_common = |found: &Found<WindowLimit>| {
+    pub(crate) fn into_rule(self, rule: &RuleDefinition, report: &ErrorCollector) -> ParsedRule {
+        let is_common = |found: &Spanned<WindowLimit>| {
             found.value.is_window() && rule.counted_windows().any(|it| it.period == found.value.period)
         };
         if self.shares_counters && !self.windows.iter().any(is_common) {
             let problem = "the tier has no window of the same period as its rule";
-            report.wrong(
-                &self.places.at_of("counters"),
+            report.error(
+                &self.locations.locate("counters"),
                 problem,
                 "use the rule's periods, or remove this key",
             );
@@ -43,13 +43,13 @@ impl Override {
         limit_kinds::inherit(&mut limits, &rule.windows);
         let released = Rule {
             name: format!("{}/{}", rule.name, self.name),
-            only: selectors::released(&self.only),
-            within: selectors::released(&rule.only),
+            only: selectors::basic_selectors(&self.only),
+            within: selectors::basic_selectors(&rule.only),
             overrides: Some(rule.name.clone()),
             windows: limits.into(),
             ..rule.rule.clone()
         };
-        Written {
+        ParsedRule {
             rule: RuleDefinition {
                 rule: released,
                 only: self.only,
@@ -57,7 +57,7 @@ impl Override {
                 shares_counters: self.shares_counters,
                 ..rule.clone()
             },
-            places: self.places,
+            locations: self.locations,
         }
     }
 }
@@ -65,21 +65,21 @@ impl Override {
 /// Reads the overrides of a rule with these modes and hits.
 pub(crate) fn read(
     section: &mut Section<'_>,
-    names: &mut Names,
-    (modes, hits): ((SyncMode, &BoundedConfig), &WrittenHits),
-    report: &Report,
-) -> Vec<Override> {
+    names: &mut NameRegistry,
+    (modes, hits): ((SyncMode, &BoundedConfig), &HitsConfig),
+    report: &ErrorCollector,
+) -> Vec<TierConfig> {
     let mut known = HashMap::new();
     let sections = section.sections("overrides").into_iter();
     let one = |mut section: Section<'_>| {
         let name = unique_name(&mut section, &mut known, report);
         section.require("for", "list the clients to match, such as `group:paid`");
-        let (only, selectors) = selectors::list(&mut section, "for", report);
-        let shares_counters = section.value_or("counters", counters, false);
+        let (only, selectors) = selectors::read_list(&mut section, "for", report);
+        let shares_counters = section.value_or("counters", parse_counters, false);
         if shares_counters && modes.0 == SyncMode::Bounded {
-            section.reject("counters", SHARED_IN_BOUNDED, "set `mode: gossip` on the rule");
+            section.reject("counters", SHARED_COUNTERS_ERROR, "set `mode: gossip` on the rule");
         }
-        names.want_all(only.iter());
+        names.add_refs(only.iter());
         let windows = windows::read(
             &mut section,
             modes,
@@ -87,21 +87,21 @@ pub(crate) fn read(
             report,
         );
         hits.check(windows.as_deref().unwrap_or_default(), report);
-        let places = Places::of(&section);
+        let locations = RuleLocations::new(&section);
         section.finish();
-        Some(Override {
+        Some(TierConfig {
             name: name?,
-            only: selectors::joined(only, selectors),
+            only: selectors::concat(only, selectors),
             shares_counters,
             windows: windows?,
-            places,
+            locations,
         })
     };
     sections.filter_map(one).collect()
 }
 
 /// Returns whether the counters are shared.
-fn counters(text: &str) -> Result<bool, Wrong> {
+fn parse_counters(text: &str) -> Result<bool, BadValue> {
     match text {
         "shared" => Ok(true),
         "separate" => Ok(false),

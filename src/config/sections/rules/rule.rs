@@ -2,45 +2,45 @@
 
 use weir_rules::{Period, Rule, RuleScope, SyncMode};
 
-use super::positions::{Places, Written};
+use super::positions::{RuleLocations, ParsedRule};
 use super::{count_by, hits, options, overrides, selectors, token_costs, windows};
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::maxima;
 use crate::model::replication::BoundedConfig;
 use crate::model::rules::definition::RuleDefinition;
 use crate::schema::section_reader::Section;
-use crate::sections::names::{Names, unique_name};
-use crate::sections::syntax::{rule_text, sync_mode};
-use crate::text::scalars::{Wrong, boolean, plain_name};
+use crate::sections::names::{NameRegistry, unique_name};
+use crate::sections::syntax::{parse_rule, sync_mode};
+use crate::text::scalars::{BadValue, boolean, valid_name};
 
 /// Reads one rule, with those that override it before it. It is decided by the cluster's mode unless it says otherwise.
 pub(crate) fn read(
     mut section: Section<'_>,
-    names: &mut Names,
+    names: &mut NameRegistry,
     (cluster_mode, bounded): (SyncMode, &BoundedConfig),
-    report: &Report,
-) -> Vec<Written> {
+    report: &ErrorCollector,
+) -> Vec<ParsedRule> {
     let name = unique_name(&mut section, &mut names.rules, report);
     let by = count_by::read(&mut section, report);
     let scope = read_scope(&mut section, names, report);
-    let whom = selectors::read(&mut section, names, report);
+    let lists = selectors::read(&mut section, names, report);
 
     let mode = section.optional_value("mode", sync_mode);
     let modes = (mode.unwrap_or(cluster_mode), bounded);
     let counts_money = token_costs::counts_money(&section);
     let windows = windows::read(&mut section, modes, counts_money, report);
     let hits = hits::read(&mut section, counts_money, report);
-    let (reports, report_period) = section.value_or("report", reported, (false, None));
+    let (reports, report_period) = section.value_or("report", parse_report, (false, None));
     hits.check(windows.as_deref().unwrap_or_default(), report);
     let options = options::read(&mut section, modes.0, hits.sources.clone());
     options::check_limits(
         &section,
-        (&options, hits.all),
+        (&options, hits.default_cost),
         windows.as_deref().unwrap_or_default(),
     );
 
     let overrides = overrides::read(&mut section, names, (modes, &hits), report);
-    let places = Places::of(&section);
+    let locations = RuleLocations::new(&section);
     section.finish();
     let Some((name, windows)) = name.zip(windows) else {
         return Vec::new();
@@ -48,33 +48,33 @@ pub(crate) fn read(
     let hits_by_route = hits.route_costs(&scope, names, report);
     let rule = Rule {
         scope,
-        only: selectors::released(&whom.only),
-        exempt: selectors::released(&whom.exempt),
-        deny: selectors::released(&whom.deny),
-        one_of: whom.one_of,
+        only: selectors::basic_selectors(&lists.only),
+        exempt: selectors::basic_selectors(&lists.exempt),
+        deny: selectors::basic_selectors(&lists.deny),
+        one_of: lists.one_of,
         count_by: by.count_by,
         missing: by.missing,
         ipv4_prefix: by.ipv4_prefix,
         ipv6_prefix: by.ipv6_prefix,
 
         mode,
-        hits: hits.all,
+        hits: hits.default_cost,
         options,
 
         ..Rule::new(name, windows.into_iter().map(|found| found.value))
     };
     let rule = RuleDefinition {
-        only: whom.only,
-        exempt: whom.exempt,
-        deny: whom.deny,
+        only: lists.only,
+        exempt: lists.exempt,
+        deny: lists.deny,
         hits_by_route,
-        holds: hits.unheld.is_none(),
+        holds_hits: hits.no_hold_at.is_none(),
         usage: hits.usage,
-        reports,
+        reports_usage: reports,
         report_period,
         ..rule.into()
     };
-    let mut all: Vec<_> = overrides.into_iter().map(|one| one.of(&rule, report)).collect();
+    let mut all: Vec<_> = overrides.into_iter().map(|one| one.into_rule(&rule, report)).collect();
     if reports
         && report_period.is_none()
         && all
@@ -83,29 +83,29 @@ pub(crate) fn read(
             .chain([&rule])
             .all(|it| it.counted_windows().next().is_none())
     {
-        report.wrong(
-            &places.at_of("report"),
+        report.error(
+            &locations.locate("report"),
             "applies only to `windows`",
             "add `windows`, or name a period in the file, such as `report: month`",
         );
     }
     if reports && modes.0 == SyncMode::Local {
-        report.wrong(
-            &places.at_of("report"),
+        report.error(
+            &locations.locate("report"),
             "requires shared counts",
             "set `mode: gossip` on the rule",
         );
     }
-    all.push(Written { rule, places });
+    all.push(ParsedRule { rule, locations });
     all
 }
 
 /// Returns whether usage is reported, and the period if `text` names one.
-fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
+fn parse_report(text: &str) -> Result<(bool, Option<Period>), BadValue> {
     if let Ok(reports) = boolean(text) {
         return Ok((reports, None));
     }
-    let period = rule_text(text).map_err(|wrong| Wrong {
+    let period = parse_rule(text).map_err(|wrong| BadValue {
         remedy: "use `true`, `false` or a period, such as `month`".to_owned(),
         ..wrong
     });
@@ -113,17 +113,17 @@ fn reported(text: &str) -> Result<(bool, Option<Period>), Wrong> {
 }
 
 /// Reads the keys.
-fn read_scope(section: &mut Section<'_>, names: &mut Names, report: &Report) -> RuleScope {
-    let routes = section.values_up_to("route", maxima::ROUTES, plain_name);
-    let upstream = section.value("upstream", plain_name);
+fn read_scope(section: &mut Section<'_>, names: &mut NameRegistry, report: &ErrorCollector) -> RuleScope {
+    let routes = section.values_up_to("route", maxima::ROUTES, valid_name);
+    let upstream = section.value("upstream", valid_name);
     if let (Some(_), Some(upstream)) = (&routes, &upstream) {
         let problem = "`route` and `upstream` are mutually exclusive";
-        report.wrong(&upstream.at, problem, "remove one of them");
+        report.error(&upstream.at, problem, "remove one of them");
     }
     section.reject_empty_list("route", "add a route name, or remove the key");
     let routes = routes.map(|list| list.value);
-    names.routes_wanted.extend(routes.iter().flatten().cloned());
-    names.upstreams_wanted.extend(upstream.clone());
+    names.route_refs.extend(routes.iter().flatten().cloned());
+    names.upstream_refs.extend(upstream.clone());
     match (routes, upstream) {
         (Some(routes), _) => RuleScope::Routes(routes.into_iter().map(|found| found.value).collect()),
         (None, Some(upstream)) => RuleScope::Upstream(upstream.value),

@@ -5,29 +5,29 @@ use std::time::Duration;
 use weir_rules::Hits;
 
 use crate::schema::forms::{
-    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, REFERENCE,
-    VALUE, WHO, WINDOW,
+    COUNT_BY, COUNTED_STATUSES, DOLLARS, HEADER_NAME, HEADER_VALUE, MEDIA_TYPE, NAME, PERIOD, NAME_REF,
+    VALUE, SELECTOR, WINDOW,
 };
 use crate::schema::setting::{Key, Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    self, Boolean, ByName, Either, Integer, Keys, List, ListOfKeys, Share, Text, Words,
+use crate::schema::values::ValueType::{
+    self, Boolean, MapOf, AnyOf, Integer, Object, List, ObjectList, Fraction, Text, Enum,
 };
-use crate::sections::replication::bounded::WITHOUT_SHARE_WORDS;
+use crate::sections::replication::bounded::WITHOUT_SHARE_VALUES;
 use crate::sections::replication::sync::MODES;
 
 pub(crate) static IPV4_PREFIX: Setting<u8> = key("ipv4_prefix", Integer(1, 32))
-    .means("IPv4 prefix length override.")
-    .or_else("as in `limits`")
+    .doc("IPv4 prefix length override.")
+    .default_doc("as in `limits`")
     .typed();
 
 pub(crate) static IPV6_PREFIX: Setting<u8> = key("ipv6_prefix", Integer(1, 128))
-    .means("IPv6 prefix length override.")
-    .or_else("as in `limits`")
+    .doc("IPv6 prefix length override.")
+    .default_doc("as in `limits`")
     .typed();
 
 pub(crate) static SHADOW: Setting<bool> = key("shadow", Boolean)
-    .means("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
-    .or("false")
+    .doc("[Shadow mode](limits.md#shadow-mode) (dry run): count without denying.")
+    .default("false")
     .typed();
 
 const COST_MAX: u64 = Hits::MAX as u64;
@@ -37,25 +37,25 @@ pub(crate) const BURST_MAX: u64 = 2 * COST_MAX;
 pub(crate) const CONCURRENT_MAX: u64 = 100_000_000;
 
 const RATE: Key = key("rate", Text(&WINDOW))
-    .means("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.");
+    .doc("Refill rate of a [token bucket](algorithms.md#token-bucket). Not in bounded mode.");
 
-const BURST_SIZE: Values = Either(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
+const BURST_SIZE: ValueType = AnyOf(&[Integer(1, BURST_MAX), Text(&DOLLARS)]);
 
 const BURST: Key = key("burst", BURST_SIZE)
-    .means("Size of the token bucket: at most the tokens of 31 days.")
-    .or_else("the number in `rate`");
+    .doc("Size of the token bucket: at most the tokens of 31 days.")
+    .default_doc("the number in `rate`");
 
 const CONCURRENT: Key = key("concurrent", Integer(1, CONCURRENT_MAX))
-    .means("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.");
+    .doc("[Requests, streams and WebSockets in flight](algorithms.md#concurrency-limit) per key. Not in bounded mode.");
 
-pub(crate) static QUEUE_WAIT: Setting<Duration> = key("wait", Values::Duration("100ms", "5m"))
-    .means("Longest time in the queue.")
+pub(crate) static QUEUE_WAIT: Setting<Duration> = key("wait", ValueType::Duration("100ms", "5m"))
+    .doc("Longest time in the queue.")
     .required()
     .typed();
 
 pub(crate) static QUEUE_REQUESTS_MAX: Setting<u64> = key("requests_max", Integer(1, 65_536))
-    .means("Queue length per key on each node.")
-    .or("1000")
+    .doc("Queue length per key on each node.")
+    .default("1000")
     .typed();
 
 static QUEUE: Settings = section("queue", &[QUEUE_WAIT.key, QUEUE_REQUESTS_MAX.key]);
@@ -64,10 +64,10 @@ static BAN: Settings = section(
     "ban",
     &[
         key("after", Text(&WINDOW))
-            .means("Denials by this rule, on all nodes together, that ban a key.")
+            .doc("Denials by this rule, on all nodes together, that ban a key.")
             .required(),
-        key("for", Values::Duration("1s", "31d"))
-            .means("Length of a ban.")
+        key("for", ValueType::Duration("1s", "31d"))
+            .doc("Length of a ban.")
             .required(),
     ],
 );
@@ -76,12 +76,12 @@ pub(crate) static RULE: Settings = section(
     "rule",
     &[
         key("name", Text(&NAME))
-            .means("Unique name. Renaming resets the counters.")
+            .doc("Unique name. Renaming resets the counters.")
             .required(),
         key(
             "by",
-            Either(&[
-                Words(&[
+            AnyOf(&[
+                Enum(&[
                     "ip",
                     "path",
                     "method",
@@ -97,126 +97,126 @@ pub(crate) static RULE: Settings = section(
                 Text(&COUNT_BY),
             ]),
         )
-        .means("[Rate limit key](limits.md#choose-the-rate-limit-key); `all` uses one shared counter.")
-        .or("ip"),
-        key("missing", Words(&["ip", "skip", "deny"]))
-            .means(
+        .doc("[Rate limit key](limits.md#choose-the-rate-limit-key); `all` uses one shared counter.")
+        .default("ip"),
+        key("missing", Enum(&["ip", "skip", "deny"]))
+            .doc(
                 "If a request lacks the key: `ip` counts by address, `skip` skips the rule, `deny` \
                  returns 403.",
             )
-            .or("ip"),
+            .default("ip"),
         IPV4_PREFIX.key,
         IPV6_PREFIX.key,
         key("windows", List(&Text(&WINDOW)))
-            .means(
+            .doc(
                 "1 to 12 limits. Periods: `second`, `minute`, `hour`, `day`, `week`, `month`, `year`, or a \
                  duration such as `10s`. Periods are in UTC unless written like `day@Asia/Tokyo` or \
                  `month-from-15@Europe/Berlin`. A request counts in all windows or none. Longer windows \
                  cannot have lower limits.",
             )
-            .or_else("required without `rate` or `concurrent`"),
+            .default_doc("required without `rate` or `concurrent`"),
         RATE,
         BURST,
         CONCURRENT,
-        key("queue", Keys(&QUEUE))
-            .means("[Delay requests](limits.md#queue-requests) instead of denying them."),
-        key("ban", Keys(&BAN))
-            .means("[Ban keys](limits.md#ban-repeat-offenders) that are denied repeatedly."),
-        key("algorithm", Words(&["fixed", "sliding"]))
-            .means("Fixed or [sliding window](algorithms.md#sliding-window). Bounded mode requires `fixed`.")
-            .or("fixed"),
-        key("hits", Either(&[Integer(1, COST_MAX), Keys(&HITS)]))
-            .means("[Request cost](limits.md#request-cost), at most the smallest limit.")
-            .or("1"),
+        key("queue", Object(&QUEUE))
+            .doc("[Delay requests](limits.md#queue-requests) instead of denying them."),
+        key("ban", Object(&BAN))
+            .doc("[Ban keys](limits.md#ban-repeat-offenders) that are denied repeatedly."),
+        key("algorithm", Enum(&["fixed", "sliding"]))
+            .doc("Fixed or [sliding window](algorithms.md#sliding-window). Bounded mode requires `fixed`.")
+            .default("fixed"),
+        key("hits", AnyOf(&[Integer(1, COST_MAX), Object(&HITS)]))
+            .doc("[Request cost](limits.md#request-cost), at most the smallest limit.")
+            .default("1"),
         SHADOW.key,
-        key("report", Either(&[Boolean, Text(&PERIOD)]))
-            .means("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its tiers' windows, or for this period.")
-            .or("false"),
-        key("denied", Keys(&DENIED))
-            .means("[Custom 429 response](limits.md#customize-the-429-response).")
+        key("report", AnyOf(&[Boolean, Text(&PERIOD)]))
+            .doc("Keep [usage reports](customers.md#usage-reports): for the periods of the rule's and its tiers' windows, or for this period.")
+            .default("false"),
+        key("denied", Object(&DENIED))
+            .doc("[Custom 429 response](limits.md#customize-the-429-response).")
             .sent_to_clients(),
-        key("headers", Words(&["kong", "ietf", "both", "none"]))
-            .means("Rate limit header style override.")
-            .or_else("`limits.headers`"),
-        key("mode", Words(MODES))
-            .means("Sync mode override.")
-            .or_else("`sync.mode`"),
-        key("when_without_share", Words(WITHOUT_SHARE_WORDS))
-            .means("Per-rule override.")
-            .or_else("`bounded.when_without_share`"),
-        key("overflow", Words(&["deny", "allow"]))
-            .means("Per-rule override.")
-            .or_else("`limits.overflow`"),
-        key("route", List(&Text(&REFERENCE)))
-            .means("Restrict to these routes, which share counters.")
-            .or_else("all"),
-        key("upstream", Text(&REFERENCE))
-            .means("Restrict to this upstream.")
-            .or_else("all"),
-        key("for", List(&Text(&WHO)))
-            .means("Restrict to these clients.")
-            .or_else("all"),
-        key("exempt", List(&Text(&WHO)))
-            .means("Clients exempt from this rule."),
-        key("deny", List(&Text(&WHO)))
-            .means("Clients rejected with 403 where the rule applies."),
-        key("one_of", Text(&REFERENCE)).means("Rule group: only its first matching rule applies."),
-        key("overrides", ListOfKeys(&OVERRIDE))
-            .means("[Tiers](customers.md#plans). The first match replaces the rule's limits."),
+        key("headers", Enum(&["kong", "ietf", "both", "none"]))
+            .doc("Rate limit header style override.")
+            .default_doc("`limits.headers`"),
+        key("mode", Enum(MODES))
+            .doc("Sync mode override.")
+            .default_doc("`sync.mode`"),
+        key("when_without_share", Enum(WITHOUT_SHARE_VALUES))
+            .doc("Per-rule override.")
+            .default_doc("`bounded.when_without_share`"),
+        key("overflow", Enum(&["deny", "allow"]))
+            .doc("Per-rule override.")
+            .default_doc("`limits.overflow`"),
+        key("route", List(&Text(&NAME_REF)))
+            .doc("Restrict to these routes, which share counters.")
+            .default_doc("all"),
+        key("upstream", Text(&NAME_REF))
+            .doc("Restrict to this upstream.")
+            .default_doc("all"),
+        key("for", List(&Text(&SELECTOR)))
+            .doc("Restrict to these clients.")
+            .default_doc("all"),
+        key("exempt", List(&Text(&SELECTOR)))
+            .doc("Clients exempt from this rule."),
+        key("deny", List(&Text(&SELECTOR)))
+            .doc("Clients rejected with 403 where the rule applies."),
+        key("one_of", Text(&NAME_REF)).doc("Rule group: only its first matching rule applies."),
+        key("overrides", ObjectList(&OVERRIDE))
+            .doc("[Tiers](customers.md#plans). The first match replaces the rule's limits."),
     ],
 );
 
 pub(crate) static HIDE_RESPONSE_HEADER: Setting<bool> = key("hide_response_header", Boolean)
-    .means("Remove `response_header` from the response.")
-    .or("false")
+    .doc("Remove `response_header` from the response.")
+    .default("false")
     .typed();
 
 pub(crate) static HOLD: Setting<bool> = key("hold", Boolean)
-    .means("Hold the cost until the response. With `false`, parallel requests can exceed the limit.")
-    .or("true")
+    .doc("Hold the cost until the response. With `false`, parallel requests can exceed the limit.")
+    .default("true")
     .typed();
 
-const COST: Values = Either(&[Integer(1, COST_MAX), Text(&DOLLARS)]);
+const COST: ValueType = AnyOf(&[Integer(1, COST_MAX), Text(&DOLLARS)]);
 
 static HITS: Settings = section(
     "hits",
     &[
-        key("all", COST).means("Default cost.").or("1"),
-        key("by_method", ByName(&COST)).means("Cost per HTTP method."),
-        key("by_route", ByName(&COST))
-            .means("Cost per route. If the method has a cost too, the higher one applies."),
-        key("request_header", Text(&HEADER_NAME)).means("Request header with the cost. Can only raise it."),
-        key("response_header", Text(&HEADER_NAME)).means("Upstream response header with the cost."),
+        key("all", COST).doc("Default cost.").default("1"),
+        key("by_method", MapOf(&COST)).doc("Cost per HTTP method."),
+        key("by_route", MapOf(&COST))
+            .doc("Cost per route. If the method has a cost too, the higher one applies."),
+        key("request_header", Text(&HEADER_NAME)).doc("Request header with the cost. Can only raise it."),
+        key("response_header", Text(&HEADER_NAME)).doc("Upstream response header with the cost."),
         HIDE_RESPONSE_HEADER.key,
         key("statuses", List(&Text(&COUNTED_STATUSES)))
-            .means("Count only these response statuses.")
-            .or_else("all"),
+            .doc("Count only these response statuses.")
+            .default_doc("all"),
         HOLD.key,
-        key("usage", Words(&["tokens", "cost"]))
-            .means("Charge the [LLM tokens](llm.md) of the response, or their price, with limits such as `$200/month`. Requires `all`, which is held until then."),
-        key("prices", ByName(&Keys(&PRICES)))
-            .means("For `usage: cost`: [prices](llm.md#prices) by prefix of the response's model. Other models pay the highest prices."),
+        key("usage", Enum(&["tokens", "cost"]))
+            .doc("Charge the [LLM tokens](llm.md) of the response, or their price, with limits such as `$200/month`. Requires `all`, which is held until then."),
+        key("prices", MapOf(&Object(&PRICES)))
+            .doc("For `usage: cost`: [prices](llm.md#prices) by prefix of the response's model. Other models pay the highest prices."),
     ],
 );
 
 /// Leaves room for currencies with small units.
 pub(crate) const PRICE_MAX: u32 = 1_000_000;
-const PRICE: Values = Either(&[Share(0, PRICE_MAX * 1000), Text(&DOLLARS)]);
+const PRICE: ValueType = AnyOf(&[Fraction(0, PRICE_MAX * 1000), Text(&DOLLARS)]);
 
 static PRICES: Settings = section(
     "prices",
     &[
         key("input", PRICE)
-            .means("Price of a million uncached input tokens.")
+            .doc("Price of a million uncached input tokens.")
             .required(),
         key("cache_read", PRICE)
-            .means("Price of a million tokens read from the prompt cache.")
-            .or_else("`input`"),
+            .doc("Price of a million tokens read from the prompt cache.")
+            .default_doc("`input`"),
         key("cache_write", PRICE)
-            .means("Price of a million tokens written to the prompt cache.")
-            .or_else("`input`"),
+            .doc("Price of a million tokens written to the prompt cache.")
+            .default_doc("`input`"),
         key("output", PRICE)
-            .means("Price of a million output tokens.")
+            .doc("Price of a million output tokens.")
             .required(),
     ],
 );
@@ -225,15 +225,15 @@ static DENIED: Settings = section(
     "denied",
     &[
         key("status", Integer(400, 599))
-            .means("Response status.")
-            .or("429"),
+            .doc("Response status.")
+            .default("429"),
         key("message", Text(&VALUE))
-            .means("Error message, up to 4,096 bytes.")
-            .or("API rate limit exceeded"),
+            .doc("Error message, up to 4,096 bytes.")
+            .default("API rate limit exceeded"),
         key("content_type", Text(&MEDIA_TYPE))
-            .means("Send `message` verbatim with this type.")
-            .or_else("negotiated"),
-        key("headers", ByName(&Text(&HEADER_VALUE))).means("Additional response headers."),
+            .doc("Send `message` verbatim with this type.")
+            .default_doc("negotiated"),
+        key("headers", MapOf(&Text(&HEADER_VALUE))).doc("Additional response headers."),
     ],
 );
 
@@ -241,21 +241,21 @@ static OVERRIDE: Settings = section(
     "override",
     &[
         key("name", Text(&NAME))
-            .means("Unique within the rule. The tier is named `RULE/NAME`.")
+            .doc("Unique within the rule. The tier is named `RULE/NAME`.")
             .required(),
-        key("for", List(&Text(&WHO)))
-            .means("Matching clients.")
+        key("for", List(&Text(&SELECTOR)))
+            .doc("Matching clients.")
             .required(),
         key("windows", List(&Text(&WINDOW)))
-            .means("Limits, as in rules.")
-            .or_else("required without `rate` or `concurrent`"),
+            .doc("Limits, as in rules.")
+            .default_doc("required without `rate` or `concurrent`"),
         RATE,
         BURST,
         CONCURRENT,
-        key("counters", Words(&["separate", "shared"]))
-            .means("`shared` counts in the rule's windows of the same period, so a change of tier keeps the usage. Not in bounded mode.")
-            .or("separate"),
-        key("queue", Keys(&QUEUE)).means("Replaces the rule's queue."),
-        key("ban", Keys(&BAN)).means("Replaces the rule's ban."),
+        key("counters", Enum(&["separate", "shared"]))
+            .doc("`shared` counts in the rule's windows of the same period, so a change of tier keeps the usage. Not in bounded mode.")
+            .default("separate"),
+        key("queue", Object(&QUEUE)).doc("Replaces the rule's queue."),
+        key("ban", Object(&BAN)).doc("Replaces the rule's ban."),
     ],
 );

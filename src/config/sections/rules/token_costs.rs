@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use weir_rules::{Money, Price, RuleError, TokenCost};
 
 use super::settings::PRICE_MAX;
-use crate::diagnostics::error::Report;
-use crate::model::routes::llm::model_pattern;
+use crate::diagnostics::error::ErrorCollector;
+use crate::model::routes::llm::check_model_pattern;
 use crate::schema::section_reader::Section;
-use crate::text::scalars::{Wrong, invalid, shown, word, wrong};
+use crate::text::scalars::{BadValue, invalid, shown, on_off, fail};
 
 /// More than the largest providers offer.
 const MODELS_MAX: usize = 10_000;
@@ -24,15 +24,15 @@ pub(crate) fn counts_money(rule: &Section<'_>) -> bool {
 }
 
 /// Extends `read` to amounts in dollars, which are valid if the rule `counts_money`.
-pub(crate) fn in_unit<T>(
+pub(crate) fn with_dollars<T>(
     counts_money: bool,
-    read: impl Fn(&str) -> Result<T, Wrong> + Copy,
-) -> impl Fn(&str) -> Result<T, Wrong> + Copy {
-    move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| wrong(problem, ""))?)
+    read: impl Fn(&str) -> Result<T, BadValue> + Copy,
+) -> impl Fn(&str) -> Result<T, BadValue> + Copy {
+    move |text| read(&Money::to_hits(text, counts_money).or_else(|RuleError(problem)| fail(problem, ""))?)
 }
 
 /// Reads both keys of the section `hits`.
-pub(crate) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenCost>> {
+pub(crate) fn read(hits: &mut Section<'_>, report: &ErrorCollector) -> Option<Arc<TokenCost>> {
     let is_priced = hits.value("usage", is_priced);
     let prices = prices(hits.section("prices"), report);
     if is_priced.as_ref().is_some_and(|found| found.value) {
@@ -40,8 +40,8 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenC
         hits.require("prices", remedy);
         hits.reject_empty("prices", remedy);
     } else if hits.has("prices") {
-        report.wrong(
-            &hits.at_of("prices"),
+        report.error(
+            &hits.locate("prices"),
             "requires `usage: cost`",
             "set `usage: cost`, or remove this key",
         );
@@ -55,8 +55,8 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenC
         .into_iter()
         .filter(|key| hits.has(key))
     {
-        report.wrong(
-            &hits.at_of(key),
+        report.error(
+            &hits.locate(key),
             "cannot be combined with `usage`",
             "remove one of them",
         );
@@ -68,35 +68,35 @@ pub(crate) fn read(hits: &mut Section<'_>, report: &Report) -> Option<Arc<TokenC
     }))
 }
 
-fn is_priced(text: &str) -> Result<bool, Wrong> {
-    match word(text) {
+fn is_priced(text: &str) -> Result<bool, BadValue> {
+    match on_off(text) {
         "tokens" => Ok(false),
         "cost" => Ok(true),
-        _ => wrong(
+        _ => fail(
             format!("unknown usage `{}`", shown(text)),
             "use `tokens` or `cost`",
         ),
     }
 }
 
-fn prices(mut section: Section<'_>, report: &Report) -> BTreeMap<String, Price> {
+fn prices(mut section: Section<'_>, report: &ErrorCollector) -> BTreeMap<String, Price> {
     let models = section.keys();
     if models.len() > MODELS_MAX {
         let problem = format!("too many models ({})", models.len());
-        report.wrong(&section.at, problem, format!("the maximum is {MODELS_MAX}"));
+        report.error(&section.at, problem, format!("the maximum is {MODELS_MAX}"));
         return BTreeMap::new();
     }
     let read_model = |model| {
         let mut prices = section.section(model);
         if model.len() > TokenCost::MODEL_BYTES_MAX
             || model.is_empty()
-            || model.contains('*') && model_pattern(model).is_err()
+            || model.contains('*') && check_model_pattern(model).is_err()
         {
             let remedy = format!(
                 "write the first 1 to {} bytes of the model's name, with an optional `*` at the end",
                 TokenCost::MODEL_BYTES_MAX
             );
-            report.wrong(&prices.at, "invalid model prefix", remedy);
+            report.error(&prices.at, "invalid model prefix", remedy);
         }
         prices.require("input", "set the price of a million input tokens");
         prices.require(
@@ -117,13 +117,13 @@ fn prices(mut section: Section<'_>, report: &Report) -> BTreeMap<String, Price> 
 }
 
 /// Reads a price as millionths. Up to [`PRICE_MAX`], an `f64` represents six decimal places without loss.
-fn price(text: &str) -> Result<u64, Wrong> {
+fn price(text: &str) -> Result<u64, BadValue> {
     let number = (text.strip_prefix('$').unwrap_or(text))
         .parse()
         .ok()
         .filter(|number| (0.0..=f64::from(PRICE_MAX)).contains(number));
     let millionths = number.map(|number: f64| (number * Price::UNIT as f64).round() as u64);
-    match millionths.filter(|millionths| Some(in_currency(*millionths)) == number) {
+    match millionths.filter(|millionths| Some(from_millionths(*millionths)) == number) {
         Some(millionths) => Ok(millionths),
         None => invalid(
             "price",
@@ -135,7 +135,7 @@ fn price(text: &str) -> Result<u64, Wrong> {
     }
 }
 
-fn in_currency(millionths: u64) -> f64 {
+fn from_millionths(millionths: u64) -> f64 {
     millionths as f64 / Price::UNIT as f64
 }
 
@@ -146,10 +146,10 @@ pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
     };
     let entry = |(model, price): (&String, &Price)| {
         let prices = json!({
-            "input": in_currency(price.input),
-            "cache_read": in_currency(price.cache_read),
-            "cache_write": in_currency(price.cache_write),
-            "output": in_currency(price.output),
+            "input": from_millionths(price.input),
+            "cache_read": from_millionths(price.cache_read),
+            "cache_write": from_millionths(price.cache_write),
+            "output": from_millionths(price.output),
         });
         (model.clone(), prices)
     };
@@ -158,7 +158,7 @@ pub(crate) fn to_json(cost: &TokenCost) -> (Value, Value) {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{SyncMode, Tokens};
+    use weir_rules::{SyncMode, LlmTokens};
 
     use crate::Config;
 
@@ -176,7 +176,7 @@ mod tests {
     fn prices_are_exact_apply_to_tiers_and_survive_a_round_trip() {
         let hits = priced("gpt-4.1: {input: 0.075, cache_read: 0.000001, output: 999999.999999}");
         let config = read(&hits, ", overrides: [{name: t, for: 10.0.0.0/8, windows: 9/day}]").unwrap();
-        let million = Tokens {
+        let million = LlmTokens {
             input: 1_000_000,
             cache_read: 1_000_000,
             cache_write: 1_000_000,
@@ -245,9 +245,9 @@ mod tests {
                 .contains("known only after")
         );
         let config = read(hits, "").unwrap();
-        assert!(config.objection_to(SyncMode::Bounded).is_some());
+        assert!(config.mode_conflict(SyncMode::Bounded).is_some());
         let set = |limit: &str| {
-            config.check_windows_of(&config.limits.rules[0], &[limit.to_owned()], SyncMode::Gossip)
+            config.check_rule_windows(&config.limits.rules[0], &[limit.to_owned()], SyncMode::Gossip)
         };
         assert!(set("5/day").is_ok() && set("4/day").is_err());
     }

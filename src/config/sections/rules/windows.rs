@@ -2,12 +2,12 @@
 
 use weir_rules::{SyncMode, WindowLimit};
 
-use super::token_costs::in_unit;
+use super::token_costs::with_dollars;
 use super::{bounded_mode, limit_kinds};
-use crate::diagnostics::error::Report;
+use crate::diagnostics::error::ErrorCollector;
 use crate::model::replication::BoundedConfig;
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::syntax::rule_text;
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::syntax::parse_rule;
 
 /// Most windows of one rule: the six of the calendar, and room for as many of other lengths.
 const WINDOWS_MAX: usize = 12;
@@ -17,18 +17,18 @@ pub(crate) fn read(
     section: &mut Section<'_>,
     (mode, bounded): (SyncMode, &BoundedConfig),
     counts_money: bool,
-    report: &Report,
-) -> Option<Vec<Found<WindowLimit>>> {
+    report: &ErrorCollector,
+) -> Option<Vec<Spanned<WindowLimit>>> {
     let has_other_quota = ["rate", "burst", "concurrent"].iter().any(|key| section.has(key));
     if section.has("windows") || !has_other_quota {
         section.require_elements("windows", QUOTA_REMEDY);
     }
     // The text forms of the other kinds come from `--limit` and `weir limits set`.
-    let listed = section.values("windows", in_unit(counts_money, rule_text::<WindowLimit>));
+    let listed = section.values("windows", with_dollars(counts_money, parse_rule::<WindowLimit>));
     let others = limit_kinds::read(section, counts_money, report);
-    let Found { value: listed, at } = listed.or_else(|| {
-        let at = section.at_of("windows");
-        has_other_quota.then_some(Found {
+    let Spanned { value: listed, at } = listed.or_else(|| {
+        let at = section.locate("windows");
+        has_other_quota.then_some(Spanned {
             value: Vec::new(),
             at,
         })
@@ -37,11 +37,11 @@ pub(crate) fn read(
         listed.into_iter().partition(|found| found.value.is_window());
     let lists_no_quota = windows.is_empty() && limits.iter().all(|found| !limit_kinds::is_quota(found.value));
     if lists_no_quota && !limits.is_empty() && !has_other_quota {
-        report.wrong(&at, "a queue or a ban is not a limit by itself", QUOTA_REMEDY);
+        report.error(&at, "a queue or a ban is not a limit by itself", QUOTA_REMEDY);
     }
     limits.extend(others);
     check_kinds(&limits, mode, report);
-    let mut windows = Found { value: windows, at };
+    let mut windows = Spanned { value: windows, at };
     check_windows(&windows, report);
     bounded_mode::check_windows(mode, &windows.value, bounded, report);
     windows.value.append(&mut limits);
@@ -51,31 +51,31 @@ pub(crate) fn read(
 const QUOTA_REMEDY: &str = "add at least one window, such as `5/minute`, or set `rate` or `concurrent`";
 
 /// A rule has at most one limit of each kind besides windows, and none that its `mode` cannot honor.
-fn check_kinds(limits: &[Found<WindowLimit>], mode: SyncMode, report: &Report) {
+fn check_kinds(limits: &[Spanned<WindowLimit>], mode: SyncMode, report: &ErrorCollector) {
     for (at, found) in limits.iter().enumerate() {
         if let Some(earlier) = limits[..at]
             .iter()
             .find(|earlier| earlier.value.replaces(found.value))
         {
             let problem = format!("same kind of limit as {}", earlier.at.key);
-            report.wrong(
+            report.error(
                 &found.at,
                 problem,
                 "remove one of them, or use a separate rule for each",
             );
         }
-        if let Some((_, objection)) = found.value.objection_to(mode) {
-            report.wrong(&found.at, objection, "set `mode: gossip` on the rule");
+        if let Some((_, conflict)) = found.value.objection_to(mode) {
+            report.error(&found.at, conflict, "set `mode: gossip` on the rule");
         }
     }
 }
 
 /// No two windows of a rule are the same, and none that is longer has a smaller limit: the shorter one
 /// would then never be reached, which is how Kong sees it too.
-pub(crate) fn check_windows(windows: &Found<Vec<Found<WindowLimit>>>, report: &Report) {
+pub(crate) fn check_windows(windows: &Spanned<Vec<Spanned<WindowLimit>>>, report: &ErrorCollector) {
     if windows.value.len() > WINDOWS_MAX {
         let problem = format!("too many windows ({})", windows.value.len());
-        report.wrong(&windows.at, problem, format!("the maximum is {WINDOWS_MAX}"));
+        report.error(&windows.at, problem, format!("the maximum is {WINDOWS_MAX}"));
     }
     let mut sorted: Vec<_> = windows.value.iter().collect();
     sorted.sort_by_key(|found| (found.value.period.nominal(), found.value.period.unqualified()));
@@ -84,13 +84,13 @@ pub(crate) fn check_windows(windows: &Found<Vec<Found<WindowLimit>>>, report: &R
         let (short, long) = (shorter.value, longer.value);
         if short.period == long.period {
             let problem = format!("same period as {}", shorter.at.key);
-            report.wrong(&longer.at, problem, "remove one of them");
+            report.error(&longer.at, problem, "remove one of them");
         } else if short.period.unqualified() == long.period.unqualified() {
             let problem = format!(
                 "`{}` and `{}` differ only in time zone or start day",
                 short.period, long.period
             );
-            report.wrong(
+            report.error(
                 &longer.at,
                 problem,
                 "use the same period, or a separate rule for each",
@@ -102,7 +102,7 @@ pub(crate) fn check_windows(windows: &Found<Vec<Found<WindowLimit>>>, report: &R
                 short.limit.hits(),
                 shorter.at.key
             );
-            report.wrong(&longer.at, problem, "raise this limit or lower the other");
+            report.error(&longer.at, problem, "raise this limit or lower the other");
         }
     }
 }

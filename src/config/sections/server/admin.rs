@@ -4,38 +4,38 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use crate::diagnostics::error::Report;
-use crate::model::listeners::{ListenerConfig, clash};
+use crate::diagnostics::error::ErrorCollector;
+use crate::model::listeners::{ListenerConfig, addresses_conflict};
 use crate::model::server::AdminConfig;
 use crate::schema::forms::{ADDRESS, SECRET};
-use crate::schema::section_reader::{Found, Section};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::Text;
+use crate::schema::values::ValueType::Text;
 use crate::text::scalars::{secret, socket_addr};
 
 static LISTEN: Setting<SocketAddr> = key("listen", Text(&ADDRESS))
-    .means("Admin API address. Requires `token` unless loopback.")
+    .doc("Admin API address. Requires `token` unless loopback.")
     // Next to the client port; loopback, since the admin API can switch the whole cluster's mode.
-    .or("127.0.0.1:8001")
+    .default("127.0.0.1:8001")
     .flag("--admin", "ADDR:PORT")
     .help("Admin API address; requires --admin-token unless it is a loopback address")
     .value(|config| json!(config.admin.listen))
-    .read_by(socket_addr);
+    .parse_with(socket_addr);
 
 static TOKEN: Setting<String> = key("token", Text(&SECRET))
-    .means("Bearer token for `/v1/`. Prefer the variable: other users can read process arguments.")
+    .doc("Bearer token for `/v1/`. Prefer the variable: other users can read process arguments.")
     .flag("--admin-token", "TOKEN")
     .help(
         "Bearer token for the admin API. Prefer the environment variable: other users can read process \
          arguments",
     )
     .value(|config| json!(config.admin.token))
-    .read_by(secret);
+    .parse_with(secret);
 
 pub(crate) static ADMIN: Settings = section("admin", &[LISTEN.key, TOKEN.key]);
 
 /// Reads the section. Clients connect to what `listen` has.
-pub(crate) fn read(root: &mut Section<'_>, listen: &[Found<ListenerConfig>], report: &Report) -> AdminConfig {
+pub(crate) fn read(root: &mut Section<'_>, listeners: &[Spanned<ListenerConfig>], report: &ErrorCollector) -> AdminConfig {
     let mut section = root.section("admin");
     let address = section.find(&LISTEN);
     let token = section.find(&TOKEN);
@@ -43,7 +43,7 @@ pub(crate) fn read(root: &mut Section<'_>, listen: &[Found<ListenerConfig>], rep
         && !address.value.ip().is_loopback()
         && !section.has("token")
     {
-        report.wrong(
+        report.error(
             &address.at,
             format!(
                 "the admin API listens on non-loopback address `{}` without a token",
@@ -55,9 +55,9 @@ pub(crate) fn read(root: &mut Section<'_>, listen: &[Found<ListenerConfig>], rep
     let value = address
         .as_ref()
         .map_or_else(|| LISTEN.default(), |found| found.value);
-    if let Some(client) = listen.iter().find(|found| clash(found.value.address, value)) {
+    if let Some(client) = listeners.iter().find(|found| addresses_conflict(found.value.address, value)) {
         let at = address.as_ref().map_or(&client.at, |found| &found.at);
-        report.wrong(
+        report.error(
             at,
             format!("the proxy and the admin API both listen on port {}", value.port()),
             "use different ports",

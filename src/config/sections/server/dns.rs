@@ -5,48 +5,48 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::diagnostics::error::{At, Report};
+use crate::diagnostics::error::{Location, ErrorCollector};
 use crate::model::server::DnsConfig;
 use crate::schema::forms::ADDRESS;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Duration as Between, List, Text};
+use crate::schema::values::ValueType::{Boolean, Duration as Between, List, Text};
 use crate::text::format::text;
 use crate::text::scalars::socket_addr;
 
 impl DnsConfig {
     /// The shortest time is longer than the longest.
-    pub(crate) fn check(&self, at: &At, report: &Report) {
+    pub(crate) fn check(&self, at: &Location, report: &ErrorCollector) {
         if self.ttl_min > self.ttl_max {
             let problem = "`ttl_min` is greater than `ttl_max`";
-            report.wrong(&at.child("dns"), problem, "lower `ttl_min` or raise `ttl_max`");
+            report.error(&at.child("dns"), problem, "lower `ttl_min` or raise `ttl_max`");
         }
     }
 }
 
 static SERVERS: Setting<SocketAddr> = key("servers", List(&Text(&ADDRESS)))
-    .means("DNS servers.")
-    .or_else("system resolvers")
+    .doc("DNS servers.")
+    .default_doc("system resolvers")
     .value(|config| json!(config.dns.servers))
-    .read_by(socket_addr);
+    .parse_with(socket_addr);
 
 static TTL_MIN: Setting<Duration> = key("ttl_min", Between("100ms", "1day"))
-    .means("Minimum DNS refresh interval.")
+    .doc("Minimum DNS refresh interval.")
     // Spares name servers when a record says 0.
-    .or("5s")
+    .default("5s")
     .value(|config| text(config.dns.ttl_min).into())
     .typed();
 
 static TTL_MAX: Setting<Duration> = key("ttl_max", Between("100ms", "1day"))
-    .means("Maximum DNS refresh interval.")
+    .doc("Maximum DNS refresh interval.")
     // Records of a day must not keep a moved server's old address for a day.
-    .or("5m")
+    .default("5m")
     .value(|config| text(config.dns.ttl_max).into())
     .typed();
 
 static SRV: Setting<bool> = key("srv", Boolean)
-    .means("Use addresses and ports from SRV records, if present.")
-    .or("false")
+    .doc("Use addresses and ports from SRV records, if present.")
+    .default("false")
     .value(|config| json!(config.dns.srv))
     .typed();
 

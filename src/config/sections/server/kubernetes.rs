@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use ipnet::IpNet;
 use serde_json::json;
 
-use crate::diagnostics::error::{Report, did_you_mean};
+use crate::diagnostics::error::{ErrorCollector, did_you_mean};
 use crate::model::kubernetes::{GatewayServiceConfig, KubernetesConfig, TenancyConfig};
 use crate::schema::forms::{
-    ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT, SHARED_HOST,
+    ANNOTATION, CONTROLLER, FILE, KEY_PATTERN, LABEL, LABEL_KEY, NAMESPACE, NETWORK, OBJECT_REF, SHARED_HOST,
 };
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, ByName, Keys, List, Text, Words};
+use crate::schema::values::ValueType::{Boolean, MapOf, Object, List, Text, Enum};
 use crate::sections::syntax::{network, path};
-use crate::text::scalars::{Wrong, invalid, wrong};
+use crate::text::scalars::{BadValue, invalid, fail};
 
 /// Longest value of a label, and longest name of a namespace.
 const LABEL_BYTES_MAX: usize = 63;
@@ -23,8 +23,8 @@ const LABEL_BYTES_MAX: usize = 63;
 const ANNOTATION_BYTES_MAX: usize = 4096;
 
 static ENABLED: Setting<bool> = key("enabled", Boolean)
-    .means("Load [Gateway API and Ingress resources](gateway-api.md) in addition to the file.")
-    .or("false")
+    .doc("Load [Gateway API and Ingress resources](gateway-api.md) in addition to the file.")
+    .default("false")
     .flag("--kubernetes", "BOOL")
     .help(
         "Load Gateway API and Ingress resources from the Kubernetes cluster (in-cluster configuration or \
@@ -34,129 +34,129 @@ static ENABLED: Setting<bool> = key("enabled", Boolean)
     .typed();
 
 static CONTROLLER_NAME: Setting<String> = key("controller", Text(&CONTROLLER))
-    .means("GatewayClass `controllerName` to handle.")
-    .or("weir-gateway.github.io/gateway")
+    .doc("GatewayClass `controllerName` to handle.")
+    .default("weir-gateway.github.io/gateway")
     .value(|config| json!(config.kubernetes.controller))
-    .read_by(controller);
+    .parse_with(controller_name);
 
-static TAKE_OVER: Setting<String> = key("take_over", List(&Words(&["kong", "nginx"])))
-    .means(
+static TAKE_OVER: Setting<String> = key("take_over", List(&Enum(&["kong", "nginx"])))
+    .doc(
         "Also handle Kong's Gateways, Ingresses and consumers, or ingress-nginx's Ingresses. Stop that \
          controller, enable `trial` or disable `writes`.",
     )
     .flag("--kubernetes-take-over", "CONTROLLER")
     .help("Also handle the resources of another controller: kong, nginx; repeatable")
     .value(|config| json!(config.kubernetes.take_over))
-    .read_by(|text| word_of(text, &["kong", "nginx"]));
+    .parse_with(|text| one_of(text, &["kong", "nginx"]));
 
 static INSTANCE: Setting<String> = key("instance", Text(&LABEL))
-    .means(
+    .doc(
         "Installation name, unique per namespace. Labels created resources and names the leader election \
          Lease.",
     )
-    .or("weir")
+    .default("weir")
     .value(|config| json!(config.kubernetes.instance))
-    .read_by(label);
+    .parse_with(label_value);
 
 static NAMESPACES: Setting<String> = key("namespaces", List(&Text(&NAMESPACE)))
-    .means("Namespaces to watch. Others need no RBAC permissions.")
-    .or_else("all")
+    .doc("Namespaces to watch. Others need no RBAC permissions.")
+    .default_doc("all")
     .value(|config| json!(config.kubernetes.namespaces))
-    .read_by(namespace);
+    .parse_with(namespace);
 
 static WRITES: Setting<bool> = key("writes", Boolean)
-    .means(
+    .doc(
         "Write resource status, Events and Gateway Services. If disabled, the pod writes nothing to Kubernetes.",
     )
-    .or("true")
+    .default("true")
     .value(|config| json!(config.kubernetes.writes))
     .typed();
 
 static TRIAL: Setting<bool> = key("trial", Boolean)
-    .means("Evaluate Weir alongside another controller: create Services (by default load balancers) and Events, but write no status. Requires `writes`.")
-    .or("false")
+    .doc("Evaluate Weir alongside another controller: create Services (by default load balancers) and Events, but write no status. Requires `writes`.")
+    .default("false")
     .value(|config| json!(config.kubernetes.trial))
     .typed();
 
-static NGINX_CONFIG_MAP: Setting<String> = key("nginx_config_map", Text(&OBJECT))
-    .means("[ConfigMap of ingress-nginx](from-ingress-nginx.md#controller-configmap). If set but missing, its Ingresses return 503.")
-    .or_else("`ingress-nginx/ingress-nginx-controller`, if present")
+static NGINX_CONFIG_MAP: Setting<String> = key("nginx_config_map", Text(&OBJECT_REF))
+    .doc("[ConfigMap of ingress-nginx](from-ingress-nginx.md#controller-configmap). If set but missing, its Ingresses return 503.")
+    .default_doc("`ingress-nginx/ingress-nginx-controller`, if present")
     .value(|config| json!(config.kubernetes.nginx_config_map))
-    .read_by(object);
+    .parse_with(object_ref);
 
-static DEFAULT_CERTIFICATE: Setting<String> = key("default_certificate", Text(&OBJECT))
-    .means("TLS Secret for Ingress hosts without their own, like `--default-ssl-certificate`.")
+static DEFAULT_CERTIFICATE: Setting<String> = key("default_certificate", Text(&OBJECT_REF))
+    .doc("TLS Secret for Ingress hosts without their own, like `--default-ssl-certificate`.")
     .value(|config| json!(config.kubernetes.default_certificate))
-    .read_by(object);
+    .parse_with(object_ref);
 
 static EXTERNAL_NAMES: Setting<bool> = key("external_names", Boolean)
-    .means("Allow ExternalName Services as backends. Anyone who can create a Service and a route can then reach any host that Weir can, including its admin API.")
-    .or("false")
+    .doc("Allow ExternalName Services as backends. Anyone who can create a Service and a route can then reach any host that Weir can, including its admin API.")
+    .default("false")
     .value(|config| json!(config.kubernetes.external_names))
     .typed();
 
 static EXCLUSIVE_HOSTS: Setting<bool> = key("exclusive_hosts", Boolean)
-    .means("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](tenants.md#hosts).")
-    .or("false")
+    .doc("Reserve each host for the namespace with its oldest Ingress or route; see [tenants](tenants.md#hosts).")
+    .default("false")
     .value(|config| json!(config.tenancy.exclusive_hosts))
     .typed();
 
 static SHARED_HOSTS: Setting<String> = key("shared_hosts", List(&Text(&SHARED_HOST)))
-    .means("Hosts on which namespaces trust each other, so that their Ingresses merge as in ingress-nginx.")
+    .doc("Hosts on which namespaces trust each other, so that their Ingresses merge as in ingress-nginx.")
     .value(|config| json!(config.tenancy.shared_hosts))
-    .read_by(shared_host);
+    .parse_with(shared_host);
 
 static GATEWAY_KEYS: Setting<String> = key("gateway_keys", List(&Text(&KEY_PATTERN)))
-    .means("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
-    .or_else("all but those in `annotations`")
+    .doc("The only annotations and labels that a Gateway may set on its Service. These also override `annotations`.")
+    .default_doc("all but those in `annotations`")
     .value(|config| json!(Some(&config.tenancy.gateway_keys).filter(|keys| !keys.is_empty())))
-    .read_by(key_pattern);
+    .parse_with(key_pattern);
 
-static COPY: Setting<PathBuf> = key("copy", Text(&FILE))
-    .means(
+static CACHE_FILE: Setting<PathBuf> = key("copy", Text(&FILE))
+    .doc(
         "Resource cache for starting during an API server outage. Contains Secrets: use a memory-backed \
          volume.",
     )
     .flag("--kubernetes-copy", "FILE")
     .help("Resource cache file for starting while the Kubernetes API server is unavailable; contains Secrets")
     .value(|config| json!(config.kubernetes.copy))
-    .read_by(path);
+    .parse_with(path);
 
-static TYPE: Setting<String> = key("type", Words(&["LoadBalancer", "NodePort", "ClusterIP"]))
-    .means("Service type.")
-    .or("LoadBalancer")
+static SERVICE_TYPE: Setting<String> = key("type", Enum(&["LoadBalancer", "NodePort", "ClusterIP"]))
+    .doc("Service type.")
+    .default("LoadBalancer")
     .value(|config| json!(config.kubernetes.service.kind))
-    .read_by(|text| word_of(text, &["LoadBalancer", "NodePort", "ClusterIP"]));
+    .parse_with(|text| one_of(text, &["LoadBalancer", "NodePort", "ClusterIP"]));
 
 static EXTERNAL_TRAFFIC_POLICY: Setting<String> =
-    key("external_traffic_policy", Words(&["Local", "Cluster"]))
-        .means("`Local` preserves client IP addresses for rate limiting.")
-        .or("Local")
+    key("external_traffic_policy", Enum(&["Local", "Cluster"]))
+        .doc("`Local` preserves client IP addresses for rate limiting.")
+        .default("Local")
         .value(|config| json!(config.kubernetes.service.external_traffic_policy))
-        .read_by(|text| word_of(text, &["Local", "Cluster"]));
+        .parse_with(|text| one_of(text, &["Local", "Cluster"]));
 
 static LOAD_BALANCER_CLASS: Setting<String> = key("load_balancer_class", Text(&LABEL_KEY))
-    .means("`loadBalancerClass`.")
-    .or_else("cluster default")
+    .doc("`loadBalancerClass`.")
+    .default_doc("cluster default")
     .value(|config| json!(config.kubernetes.service.load_balancer_class))
-    .read_by(label_key);
+    .parse_with(label_key);
 
 static SOURCE_RANGES: Setting<IpNet> = key("source_ranges", List(&Text(&NETWORK)))
-    .means("`loadBalancerSourceRanges`.")
-    .or_else("all")
+    .doc("`loadBalancerSourceRanges`.")
+    .default_doc("all")
     .value(|config| json!(config.kubernetes.service.source_ranges))
-    .read_by(network);
+    .parse_with(network);
 
 static SERVICE: Settings = section(
     "gateway_service",
     &[
-        TYPE.key,
+        SERVICE_TYPE.key,
         EXTERNAL_TRAFFIC_POLICY.key,
         LOAD_BALANCER_CLASS.key,
         SOURCE_RANGES.key,
         GATEWAY_KEYS.key,
-        key("annotations", ByName(&Text(&ANNOTATION)))
-            .means("Service annotations.")
+        key("annotations", MapOf(&Text(&ANNOTATION)))
+            .doc("Service annotations.")
             .value(|config| json!(config.kubernetes.service.annotations)),
     ],
 );
@@ -176,19 +176,19 @@ pub(crate) static KUBERNETES: Settings = section(
         SHARED_HOSTS.key,
         NGINX_CONFIG_MAP.key,
         DEFAULT_CERTIFICATE.key,
-        COPY.key,
-        key("pod_labels", ByName(&Text(&LABEL)))
-            .means("Selector of Gateway Services. Must match only this installation's pods.")
-            .or_else("`app.kubernetes.io/name: weir`")
+        CACHE_FILE.key,
+        key("pod_labels", MapOf(&Text(&LABEL)))
+            .doc("Selector of Gateway Services. Must match only this installation's pods.")
+            .default_doc("`app.kubernetes.io/name: weir`")
             .value(|config| json!(config.kubernetes.pod_labels)),
-        key("service", Keys(&SERVICE)).means("Services created for Gateways."),
+        key("service", Object(&SERVICE)).doc("Services created for Gateways."),
     ],
 );
 
 /// Reads the section.
-pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (KubernetesConfig, TenancyConfig) {
+pub(crate) fn read(root: &mut Section<'_>, report: &ErrorCollector) -> (KubernetesConfig, TenancyConfig) {
     let mut section = root.section("kubernetes");
-    let mut pod_labels = texts(&mut section, "pod_labels", label, report);
+    let mut pod_labels = string_map(&mut section, "pod_labels", label_value, report);
     if pod_labels.is_empty() {
         pod_labels.insert("app.kubernetes.io/name".to_owned(), "weir".to_owned());
     }
@@ -204,14 +204,14 @@ pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (KubernetesConfig
         external_names: section.read(&EXTERNAL_NAMES),
         nginx_config_map: section.optional(&NGINX_CONFIG_MAP),
         default_certificate: section.optional(&DEFAULT_CERTIFICATE),
-        copy: section.optional(&COPY),
+        copy: section.optional(&CACHE_FILE),
         pod_labels,
         service: GatewayServiceConfig {
-            kind: service.read(&TYPE),
+            kind: service.read(&SERVICE_TYPE),
             external_traffic_policy: service.read(&EXTERNAL_TRAFFIC_POLICY),
             load_balancer_class: service.optional(&LOAD_BALANCER_CLASS),
             source_ranges: service.list(&SOURCE_RANGES),
-            annotations: texts(&mut service, "annotations", annotation, report),
+            annotations: string_map(&mut service, "annotations", annotation, report),
         },
     };
     let tenancy = TenancyConfig {
@@ -234,26 +234,26 @@ pub(crate) fn read(root: &mut Section<'_>, report: &Report) -> (KubernetesConfig
 }
 
 /// Reads a map of labels or annotations.
-fn texts(
+fn string_map(
     section: &mut Section<'_>,
     key: &'static str,
-    read: fn(&str) -> Result<String, Wrong>,
-    report: &Report,
+    read: fn(&str) -> Result<String, BadValue>,
+    report: &ErrorCollector,
 ) -> BTreeMap<String, String> {
     let mut section = section.section(key);
-    let mut texts = BTreeMap::new();
+    let mut map = BTreeMap::new();
     for name in section.keys() {
-        let at = section.at_of(name);
+        let at = section.locate(name);
         let value = section.value(name, read);
         match label_key(name) {
-            Ok(name) => texts.extend(value.map(|found| (name, found.value))),
-            Err(Wrong { problem, remedy }) => report.wrong(&at, problem, remedy),
+            Ok(name) => map.extend(value.map(|found| (name, found.value))),
+            Err(BadValue { problem, remedy }) => report.error(&at, problem, remedy),
         }
     }
-    texts
+    map
 }
 
-fn word_of(text: &str, words: &[&str]) -> Result<String, Wrong> {
+fn one_of(text: &str, words: &[&str]) -> Result<String, BadValue> {
     if words.contains(&text) {
         return Ok(text.to_owned());
     }
@@ -265,15 +265,15 @@ fn word_of(text: &str, words: &[&str]) -> Result<String, Wrong> {
 }
 
 /// Whether `text` is made of letters, digits and what `others` has, and begins and ends with a letter or digit.
-fn is_word(text: &str, others: &[u8]) -> bool {
+fn is_dns_like(text: &str, extra: &[u8]) -> bool {
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric();
-    text.bytes().all(|byte| is_plain(&byte) || others.contains(&byte))
+    text.bytes().all(|byte| is_plain(&byte) || extra.contains(&byte))
         && text.as_bytes().first().is_some_and(is_plain)
         && text.as_bytes().last().is_some_and(is_plain)
 }
 
-fn label(text: &str) -> Result<String, Wrong> {
-    if text.len() <= LABEL_BYTES_MAX && is_word(text, b"-_.") {
+fn label_value(text: &str) -> Result<String, BadValue> {
+    if text.len() <= LABEL_BYTES_MAX && is_dns_like(text, b"-_.") {
         return Ok(text.to_owned());
     }
     let remedy =
@@ -282,9 +282,9 @@ fn label(text: &str) -> Result<String, Wrong> {
 }
 
 /// The key of a label or annotation: a name, before which a domain may stand.
-fn label_key(text: &str) -> Result<String, Wrong> {
+fn label_key(text: &str) -> Result<String, BadValue> {
     let (domain, name) = text.rsplit_once('/').unwrap_or(("a", text));
-    if domain.len() <= 253 && is_word(domain, b"-.") && name.len() <= LABEL_BYTES_MAX && is_word(name, b"-_.")
+    if domain.len() <= 253 && is_dns_like(domain, b"-.") && name.len() <= LABEL_BYTES_MAX && is_dns_like(name, b"-_.")
     {
         return Ok(text.to_owned());
     }
@@ -293,7 +293,7 @@ fn label_key(text: &str) -> Result<String, Wrong> {
 }
 
 /// An annotation or label key, or the start of one before a `*`.
-fn key_pattern(text: &str) -> Result<String, Wrong> {
+fn key_pattern(text: &str) -> Result<String, BadValue> {
     let example = text
         .strip_suffix('*')
         .map_or(text.to_owned(), |start| format!("{start}a"));
@@ -304,9 +304,9 @@ fn key_pattern(text: &str) -> Result<String, Wrong> {
     invalid("key", text, remedy)
 }
 
-fn shared_host(text: &str) -> Result<String, Wrong> {
+fn shared_host(text: &str) -> Result<String, BadValue> {
     let name = text.strip_prefix("*.").unwrap_or(text);
-    let is_label = |label: &str| label.len() <= LABEL_BYTES_MAX && is_word(label, b"-");
+    let is_label = |label: &str| label.len() <= LABEL_BYTES_MAX && is_dns_like(label, b"-");
     let is_address = name.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
     if text == "*" || (name.len() <= 253 && !is_address && name.split('.').all(is_label)) {
         return Ok(text.to_owned());
@@ -314,40 +314,40 @@ fn shared_host(text: &str) -> Result<String, Wrong> {
     invalid("host", text, "use NAME, `*.NAME` or `*`")
 }
 
-fn namespace(text: &str) -> Result<String, Wrong> {
+fn namespace(text: &str) -> Result<String, BadValue> {
     let is_lower = !text.bytes().any(|byte| byte.is_ascii_uppercase());
-    if text.len() <= LABEL_BYTES_MAX && is_lower && is_word(text, b"-") {
+    if text.len() <= LABEL_BYTES_MAX && is_lower && is_dns_like(text, b"-") {
         return Ok(text.to_owned());
     }
     let remedy = "use at most 63 lowercase letters, digits or `-`";
     invalid("namespace", text, remedy)
 }
 
-fn object(text: &str) -> Result<String, Wrong> {
-    let is_name = |name: &str| name.len() <= 253 && is_word(name, b"-.") && name == name.to_ascii_lowercase();
+fn object_ref(text: &str) -> Result<String, BadValue> {
+    let is_name = |name: &str| name.len() <= 253 && is_dns_like(name, b"-.") && name == name.to_ascii_lowercase();
     match text.split_once('/') {
         Some((space, name)) if namespace(space).is_ok() && is_name(name) => Ok(text.to_owned()),
         _ => invalid("object reference", text, "use NAMESPACE/NAME"),
     }
 }
 
-pub(crate) fn controller(text: &str) -> Result<String, Wrong> {
+pub(crate) fn controller_name(text: &str) -> Result<String, BadValue> {
     let parts = text.split_once('/').filter(|_| text.len() <= 253);
-    let is_right = parts.is_some_and(|(domain, path)| {
-        is_word(domain, b"-.") && !path.is_empty() && path.bytes().all(|byte| byte.is_ascii_graphic())
+    let is_valid = parts.is_some_and(|(domain, path)| {
+        is_dns_like(domain, b"-.") && !path.is_empty() && path.bytes().all(|byte| byte.is_ascii_graphic())
     });
-    if is_right {
+    if is_valid {
         return Ok(text.to_owned());
     }
     let remedy = "use DOMAIN/PATH, such as `example.com/gateway`";
     invalid("controller name", text, remedy)
 }
 
-fn annotation(text: &str) -> Result<String, Wrong> {
+fn annotation(text: &str) -> Result<String, BadValue> {
     if text.len() <= ANNOTATION_BYTES_MAX {
         return Ok(text.to_owned());
     }
-    wrong(
+    fail(
         "the annotation is too long",
         format!("use at most {ANNOTATION_BYTES_MAX} bytes"),
     )

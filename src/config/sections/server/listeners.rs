@@ -3,29 +3,29 @@
 use std::collections::HashMap;
 use std::net::SocketAddr;
 
-use crate::diagnostics::error::{At, Origin, Report, did_you_mean};
+use crate::diagnostics::error::{Location, Origin, ErrorCollector, did_you_mean};
 use crate::model::listeners::{
-    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, clash,
+    CertificateConfig, ClientAuth, ClientAuthConfig, ListenerConfig, TlsConfig, TlsVersion, addresses_conflict,
 };
 use crate::model::proxy::ProxyConfig;
 use crate::schema::forms::{ADDRESS, LISTENER_NAME, PEM, SERVED_HOST};
-use crate::schema::section_reader::{Element, Found, Section};
+use crate::schema::section_reader::{ListItem, Spanned, Section};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Boolean, Either, Keys, List, ListOfKeys, Text, Words};
-use crate::sections::names::note_name;
+use crate::schema::values::ValueType::{Boolean, AnyOf, Object, List, ObjectList, Text, Enum};
+use crate::sections::names::register_name;
 use crate::sections::syntax::{is_host_name, pem};
-use crate::text::scalars::{Wrong, invalid, shown, socket_addr, wrong};
+use crate::text::scalars::{BadValue, invalid, shown, socket_addr, fail};
 
 /// Longest name: that of a host, so that names can be made of such.
 const NAME_BYTES_MAX: usize = 253;
 
 pub(crate) static LISTEN: Setting<SocketAddr> = key(
     "listen",
-    List(&Either(&[Text(&ADDRESS), Keys(&LISTENER)])),
+    List(&AnyOf(&[Text(&ADDRESS), Object(&LISTENER)])),
 )
-.means("Proxy listeners. Port 0 picks a free port. Use a section for TLS, PROXY protocol or forward auth.")
+.doc("Proxy listeners. Port 0 picks a free port. Use a section for TLS, PROXY protocol or forward auth.")
 // Loopback until told otherwise: a gateway that was only tried out must not be reachable.
-.or("127.0.0.1:8000")
+.default("127.0.0.1:8000")
 .flag("--listen", "ADDR:PORT")
 .help("Address to accept client connections on; repeatable")
 .value(|config| {
@@ -35,52 +35,52 @@ pub(crate) static LISTEN: Setting<SocketAddr> = key(
         .map(|(index, one)| one.to_json(is_auth(index)))
         .collect()
 })
-.read_by(socket_addr);
+.parse_with(socket_addr);
 
 static PROXY_PROTOCOL: Setting<bool> = key("proxy_protocol", Boolean)
-    .means(
+    .doc(
         "Require a [PROXY protocol](client-ip.md#proxy-protocol) header from a trusted proxy; close other \
          connections.",
     )
-    .or("false")
+    .default("false")
     .typed();
 
 static FORWARD_AUTH: Setting<bool> = key("forward_auth", Boolean)
-    .means(
+    .doc(
         "[Decide the requests of a trusted proxy](keep-your-proxy.md), and respond with 200 instead of forwarding.",
     )
-    .or("false")
+    .default("false")
     .typed();
 
 static LISTENER: Settings = section(
     "listener",
     &[
-        key("address", Text(&ADDRESS)).means("Bind address.").required(),
-        key("name", Text(&LISTENER_NAME)).means("Unique name for `routes[].listeners`."),
-        key("tls", Keys(&SECURE)).means("[TLS termination](tls.md)."),
+        key("address", Text(&ADDRESS)).doc("Bind address.").required(),
+        key("name", Text(&LISTENER_NAME)).doc("Unique name for `routes[].listeners`."),
+        key("tls", Object(&TLS)).doc("[TLS termination](tls.md)."),
         PROXY_PROTOCOL.key,
         FORWARD_AUTH.key,
     ],
 );
 
 static FORWARD_CLIENT_CERT: Setting<bool> = key("forward_client_cert", Boolean)
-    .means("Send `X-Forwarded-Client-Cert` upstream.")
-    .or("false")
+    .doc("Send `X-Forwarded-Client-Cert` upstream.")
+    .default("false")
     .typed();
 
-static SECURE: Settings = section(
+static TLS: Settings = section(
     "tls",
     &[
-        key("certificates", ListOfKeys(&CERTIFICATE))
-            .means("Server certificates, selected by SNI. The first is the default.")
+        key("certificates", ObjectList(&CERTIFICATE))
+            .doc("Server certificates, selected by SNI. The first is the default.")
             .required(),
-        key("min_version", Words(&["1.2", "1.3"]))
-            .means("Minimum TLS version.")
-            .or("1.2"),
-        key("client_ca", Text(&PEM)).means("CA bundle for client certificates. Enables mTLS."),
-        key("client_auth", Words(&["required", "optional"]))
-            .means("Whether mTLS requires a client certificate.")
-            .or("required"),
+        key("min_version", Enum(&["1.2", "1.3"]))
+            .doc("Minimum TLS version.")
+            .default("1.2"),
+        key("client_ca", Text(&PEM)).doc("CA bundle for client certificates. Enables mTLS."),
+        key("client_auth", Enum(&["required", "optional"]))
+            .doc("Whether mTLS requires a client certificate.")
+            .default("required"),
         FORWARD_CLIENT_CERT.key,
     ],
 );
@@ -89,12 +89,12 @@ static CERTIFICATE: Settings = section(
     "certificate",
     &[
         key("cert", Text(&PEM))
-            .means("Certificate chain, up to 1 MiB and 16 certificates.")
+            .doc("Certificate chain, up to 1 MiB and 16 certificates.")
             .required(),
-        key("key", Text(&PEM)).means("Private key.").required(),
+        key("key", Text(&PEM)).doc("Private key.").required(),
         key("hosts", List(&Text(&SERVED_HOST)))
-            .means("SNI names; `*.` matches one label.")
-            .or_else("certificate's DNS names"),
+            .doc("SNI names; `*.` matches one label.")
+            .default_doc("certificate's DNS names"),
     ],
 );
 
@@ -103,30 +103,30 @@ static CERTIFICATE: Settings = section(
 /// those with `forward_auth`.
 pub(crate) fn read(
     root: &mut Section<'_>,
-    names: &mut HashMap<String, At>,
-    report: &Report,
-) -> (Vec<Found<ListenerConfig>>, Vec<usize>) {
+    names: &mut HashMap<String, Location>,
+    report: &ErrorCollector,
+) -> (Vec<Spanned<ListenerConfig>>, Vec<usize>) {
     let Some(elements) = root.values_or_sections(LISTEN.key.name, |text| LISTEN.parse(text)) else {
-        let at = At {
+        let at = Location {
             origin: Origin::Nowhere,
             key: "listen".into(),
         };
         let value = LISTEN.default().into();
-        return (vec![Found { value, at }], Vec::new());
+        return (vec![Spanned { value, at }], Vec::new());
     };
     // Whoever writes that there is none has forgotten something. A program may have to wait until there is one.
-    if root.at_of("listen").origin != Origin::Nowhere {
+    if root.locate("listen").origin != Origin::Nowhere {
         root.require_elements("listen", "add an address, such as `127.0.0.1:8000`");
     }
-    let mut listeners: Vec<Found<ListenerConfig>> = Vec::new();
+    let mut listeners: Vec<Spanned<ListenerConfig>> = Vec::new();
     let mut forward_auth = Vec::new();
     for element in elements {
         let found = match element {
-            Element::Value(Found { value, at }) => Some(Found {
+            ListItem::Value(Spanned { value, at }) => Some(Spanned {
                 value: value.into(),
                 at,
             }),
-            Element::Section(mut section) => {
+            ListItem::Section(mut section) => {
                 let is_auth = section.read(&FORWARD_AUTH);
                 let found = listener(section, names, report);
                 forward_auth.extend((is_auth && found.is_some()).then_some(listeners.len()));
@@ -135,8 +135,8 @@ pub(crate) fn read(
         };
         let Some(found) = found else { continue };
         let address = found.value.address;
-        if listeners.iter().any(|other| clash(other.value.address, address)) {
-            report.wrong(
+        if listeners.iter().any(|other| addresses_conflict(other.value.address, address)) {
+            report.error(
                 &found.at,
                 format!("duplicate listener address `{address}`"),
                 "remove one of them",
@@ -149,10 +149,10 @@ pub(crate) fn read(
 
 /// The PROXY protocol and forward auth are for trusted proxies only, so they are of no use without any.
 pub(crate) fn check_trust(
-    listeners: &[Found<ListenerConfig>],
+    listeners: &[Spanned<ListenerConfig>],
     forward_auth: &[usize],
     proxy: &ProxyConfig,
-    report: &Report,
+    report: &ErrorCollector,
 ) {
     for (index, found) in listeners.iter().enumerate() {
         let feature = match (found.value.proxy_protocol, forward_auth.contains(&index)) {
@@ -162,12 +162,12 @@ pub(crate) fn check_trust(
             (true, true) => {
                 let problem =
                     "`forward_auth` takes the client address from a header, not from the PROXY protocol";
-                report.wrong(&found.at, problem, "remove `proxy_protocol`");
+                report.error(&found.at, problem, "remove `proxy_protocol`");
                 continue;
             }
         };
         if proxy.trusted_proxies.is_empty() {
-            report.wrong(
+            report.error(
                 &found.at,
                 format!("{feature} requires trusted proxies, but none are configured"),
                 "set `proxy.trusted_proxies` to the addresses of the load balancers in front of this listener",
@@ -177,7 +177,7 @@ pub(crate) fn check_trust(
 }
 
 /// Reads the name of a listener: 1 to 253 ASCII letters, digits, `-`, `_` and `.`.
-pub(crate) fn listener_name(text: &str) -> Result<String, Wrong> {
+pub(crate) fn listener_name(text: &str) -> Result<String, BadValue> {
     let allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
     if (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(allowed) {
         Ok(text.to_owned())
@@ -192,23 +192,23 @@ pub(crate) fn listener_name(text: &str) -> Result<String, Wrong> {
 
 fn listener(
     mut section: Section<'_>,
-    names: &mut HashMap<String, At>,
-    report: &Report,
-) -> Option<Found<ListenerConfig>> {
+    names: &mut HashMap<String, Location>,
+    report: &ErrorCollector,
+) -> Option<Spanned<ListenerConfig>> {
     let name = section.value("name", listener_name);
-    let name = name.and_then(|found| note_name(found, names, report));
+    let name = name.and_then(|found| register_name(found, names, report));
     section.require("address", "set an address, such as `0.0.0.0:8443`");
     let address = section.value("address", socket_addr);
     let tls = if section.has("tls") {
         Some(tls(section.section("tls"), report))
     } else {
-        section.expect_key("tls");
+        section.allow_key("tls");
         None
     };
     let proxy_protocol = section.read(&PROXY_PROTOCOL);
     section.finish();
-    let Found { value: address, at } = address?;
-    Some(Found {
+    let Spanned { value: address, at } = address?;
+    Some(Spanned {
         value: ListenerConfig {
             name,
             address,
@@ -222,30 +222,30 @@ fn listener(
     })
 }
 
-pub(crate) fn tls(mut section: Section<'_>, report: &Report) -> Option<TlsConfig> {
+pub(crate) fn tls(mut section: Section<'_>, report: &ErrorCollector) -> Option<TlsConfig> {
     section.require_elements(
         "certificates",
         "add at least one certificate, with `cert` and `key`",
     );
     let certificates = section.sections_up_to("certificates", crate::maxima::CERTIFICATES);
-    let written = certificates.len();
+    let count = certificates.len();
     let certificates: Vec<_> = certificates.filter_map(certificate).collect();
     let min_version = section.value_or("min_version", tls_version, TlsVersion::Tls12);
     let ca = section.value("client_ca", pem);
     let mode = section.value("client_auth", client_auth);
     let forward = section.find(&FORWARD_CLIENT_CERT);
     if ca.is_none() && !section.has("client_ca") {
-        let without = "client certificates cannot be verified without `client_ca`";
-        let places = [
+        let problem = "client certificates cannot be verified without `client_ca`";
+        let locations = [
             mode.as_ref().map(|found| &found.at),
             forward.as_ref().map(|found| &found.at),
         ];
-        for at in places.into_iter().flatten() {
-            report.wrong(at, without, "set `client_ca` to a CA bundle");
+        for at in locations.into_iter().flatten() {
+            report.error(at, problem, "set `client_ca` to a CA bundle");
         }
     }
     section.finish();
-    let complete = !certificates.is_empty() && certificates.len() == written;
+    let complete = !certificates.is_empty() && certificates.len() == count;
     complete.then(|| TlsConfig {
         certificates,
         min_version,
@@ -267,12 +267,12 @@ pub(crate) fn certificate(mut section: Section<'_>) -> Option<CertificateConfig>
     Some(CertificateConfig {
         cert: cert?.value,
         key: key?.value,
-        hosts: hosts.map_or_else(Vec::new, Found::into_values),
+        hosts: hosts.map_or_else(Vec::new, Spanned::into_values),
     })
 }
 
 /// Reads a host name in lower case, the first label of which may be `*`.
-fn certificate_host(text: &str) -> Result<String, Wrong> {
+fn certificate_host(text: &str) -> Result<String, BadValue> {
     let host = text.to_ascii_lowercase();
     let name = host.strip_prefix("*.").unwrap_or(&host);
     if is_host_name(name) && !name.ends_with('.') {
@@ -286,18 +286,18 @@ fn certificate_host(text: &str) -> Result<String, Wrong> {
     }
 }
 
-fn tls_version(text: &str) -> Result<TlsVersion, Wrong> {
+fn tls_version(text: &str) -> Result<TlsVersion, BadValue> {
     match text {
         "1.2" => Ok(TlsVersion::Tls12),
         "1.3" => Ok(TlsVersion::Tls13),
-        _ => wrong(
+        _ => fail(
             format!("unsupported TLS version `{}`", shown(text)),
             "use `1.2` or `1.3`",
         ),
     }
 }
 
-pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, Wrong> {
+pub(crate) fn client_auth(text: &str) -> Result<ClientAuth, BadValue> {
     match text {
         "required" => Ok(ClientAuth::Required),
         "optional" => Ok(ClientAuth::Optional),

@@ -8,23 +8,23 @@ use serde_json::json;
 
 use crate::diagnostics::error::did_you_mean;
 use crate::model::proxy::{ClientIpHeader, HeaderCase, ProxyConfig};
-use crate::model::surroundings::Surroundings;
+use crate::model::surroundings::HostInfo;
 use crate::schema::forms::{HEADER_NAME, NETWORK};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    Boolean, Bytes, Duration as Between, Either, Integer, List, Text, Words,
+use crate::schema::values::ValueType::{
+    Boolean, Bytes, Duration as Between, AnyOf, Integer, List, Text, Enum,
 };
 use crate::sections::routes::values::header_name;
 use crate::sections::syntax::network;
 use crate::text::format::text;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 
-pub(crate) fn header_case(text: &str) -> Result<HeaderCase, Wrong> {
+pub(crate) fn header_case(text: &str) -> Result<HeaderCase, BadValue> {
     let all = [HeaderCase::Lower, HeaderCase::Title];
     all.into_iter().find(|case| case.name() == text).map_or_else(
         || {
-            wrong(
+            fail(
                 format!("invalid value `{}`: expected `lower` or `title`", shown(text)),
                 did_you_mean(text, all.map(HeaderCase::name)),
             )
@@ -34,84 +34,84 @@ pub(crate) fn header_case(text: &str) -> Result<HeaderCase, Wrong> {
 }
 
 static WORKERS: Setting<usize> = key("workers", Integer(1, 256))
-    .means("Worker threads, each with a dedicated listener.")
-    .or_else("one per CPU")
+    .doc("Worker threads, each with a dedicated listener.")
+    .default_doc("one per CPU")
     .flag("--workers", "N")
     .help("Number of worker threads, 1 to 256")
     .value(|config| json!(config.proxy.workers))
-    .until_restart()
+    .needs_restart()
     .typed();
 
 static TRUSTED_PROXIES: Setting<IpNet> = key("trusted_proxies", List(&Text(&NETWORK)))
-    .means("Proxies trusted to report the [client IP](client-ip.md) in forwarding headers or PROXY protocol.")
+    .doc("Proxies trusted to report the [client IP](client-ip.md) in forwarding headers or PROXY protocol.")
     .flag("--trusted-proxy", "CIDR")
     .help("CIDR range or IP address of a proxy whose X-Forwarded-For header is trusted; repeatable")
     .value(|config| json!(config.proxy.trusted_proxies))
-    .read_by(network);
+    .parse_with(network);
 
 static CLIENT_IP_HEADER: Setting<HeaderName> = key("client_ip_header", Text(&HEADER_NAME))
-    .means(
+    .doc(
         "Client IP header: `x-forwarded-for`, `forwarded` (RFC 7239), or any header with one address, such as \
          `cf-connecting-ip`.",
     )
-    .or("x-forwarded-for")
+    .default("x-forwarded-for")
     .value(|config| config.client_ip_header().into())
-    .read_by(header_name);
+    .parse_with(header_name);
 
 static CONNECTIONS_MAX: Setting<usize> = key("connections_max", Integer(1, 1_000_000))
-    .means("Maximum client connections; more wait in the listen backlog.")
+    .doc("Maximum client connections; more wait in the listen backlog.")
     // Two sockets each stay under the common limit of 20,000 to 65,536 open files.
-    .or("10000")
+    .default("10000")
     .flag("--connections-max", "N")
     .help("Maximum number of concurrent client connections")
     .value(|config| json!(config.proxy.connections_max))
-    .until_restart()
+    .needs_restart()
     .typed();
 
 static MEMORY_BYTES_MAX: Setting<u64> = key("memory_bytes_max", Bytes(16 << 20, 1 << 40))
-    .means("[Memory budget](http.md#memory-budget) of the process. New requests get 503 near it.")
-    .or_else("85% of the cgroup limit or RAM")
+    .doc("[Memory budget](http.md#memory-budget) of the process. New requests get 503 near it.")
+    .default_doc("85% of the cgroup limit or RAM")
     .value(|config| json!(config.proxy.memory_bytes_max))
     .typed();
 
 static DRAIN_DELAY: Setting<Duration> = key("drain_delay", Between("0s", "1h"))
-    .means(
+    .doc(
         "[Graceful shutdown](operations.md#graceful-shutdown): time to keep serving after SIGTERM while \
          reporting not ready.",
     )
     // Three looks of a readiness probe that looks every second, and the time in which Kubernetes tells all its nodes that
     // an endpoint is gone.
-    .or("5s")
+    .default("5s")
     .flag("--drain-delay", "DURATION")
     .help("Graceful shutdown: time to keep serving after SIGTERM while reporting not ready")
     .value(|config| text(config.proxy.drain_delay).into())
     .typed();
 
 static DRAIN_TIMEOUT: Setting<Duration> = key("drain_timeout", Between("0s", "1h"))
-    .means("Time for in-flight requests to finish after `drain_delay`.")
+    .doc("Time for in-flight requests to finish after `drain_delay`.")
     // A third of Kubernetes' grace period of 30 s, which leaves time to leave the cluster.
-    .or("10s")
+    .default("10s")
     .flag("--drain-timeout", "DURATION")
     .help("Graceful shutdown: maximum time to wait for in-flight requests")
     .value(|config| text(config.proxy.drain_timeout).into())
     .typed();
 
-static HEADER_CASE: Setting<HeaderCase> = key("header_case", Words(&["lower", "title"]))
-    .means("Case of HTTP/1 response header names. `title` matches nginx and Kong.")
-    .or("lower")
+static HEADER_CASE: Setting<HeaderCase> = key("header_case", Enum(&["lower", "title"]))
+    .doc("Case of HTTP/1 response header names. `title` matches nginx and Kong.")
+    .default("lower")
     .value(|config| config.proxy.header_case.name().into())
-    .read_by(header_case);
+    .parse_with(header_case);
 
 static REQUEST_VIA: Setting<bool> = key("request_via", Boolean)
-    .means("Add `Via` to requests (RFC 9110 §7.6.3). By default, nginx and IIS then disable compression.")
+    .doc("Add `Via` to requests (RFC 9110 §7.6.3). By default, nginx and IIS then disable compression.")
     // As HAProxy, nginx, Envoy and Traefik have it.
-    .or("false")
+    .default("false")
     .value(|config| json!(config.proxy.request_via))
     .typed();
 
 static DEBUG_HEADERS: Setting<bool> = key("debug_headers", Boolean)
-    .means("Add `X-Weir-Node` and `X-Weir-Window` to responses.")
-    .or("false")
+    .doc("Add `X-Weir-Node` and `X-Weir-Window` to responses.")
+    .default("false")
     .flag("--debug-headers", "BOOL")
     .help("Add X-Weir-Node and X-Weir-Window to responses, for testing")
     .value(|config| json!(config.proxy.debug_headers))
@@ -119,99 +119,99 @@ static DEBUG_HEADERS: Setting<bool> = key("debug_headers", Boolean)
 
 static CONNECTIONS_PER_CLIENT_MAX: Setting<Option<usize>> = key(
     "connections_per_client_max",
-    Either(&[Words(&["unlimited"]), Integer(1, 1_000_000)]),
+    AnyOf(&[Enum(&["unlimited"]), Integer(1, 1_000_000)]),
 )
-.means("Maximum connections per IPv4 address or IPv6 /64; more are closed. Trusted proxies are exempt.")
-.or("unlimited")
+.doc("Maximum connections per IPv4 address or IPv6 /64; more are closed. Trusted proxies are exempt.")
+.default("unlimited")
 .value(|config| json!(config.proxy.connections_per_client_max))
-.until_restart()
+.needs_restart()
 .typed();
 
 static REQUEST_LINE_BYTES_MAX: Setting<usize> = key("request_line_bytes_max", Bytes(1024, 65_000))
-    .means("Maximum request line length (414).")
+    .doc("Maximum request line length (414).")
     // Room for the links that single sign-on makes; RFC 9112 §3 asks for 8,000 at least, nginx gives 8,192.
-    .or("16384")
+    .default("16384")
     .value(|config| json!(config.proxy.request_line_bytes_max))
     .typed();
 
 static HEADER_BYTES_MAX: Setting<usize> = key("header_bytes_max", Bytes(8192, 1_048_576))
-    .means("Maximum total size of request headers.")
+    .doc("Maximum total size of request headers.")
     // Room for large cookies and tokens; a client cannot make a connection cost more memory than this.
-    .or("65536")
+    .default("65536")
     .value(|config| json!(config.proxy.header_bytes_max))
     .typed();
 
 static HEADERS_MAX: Setting<usize> = key("headers_max", Integer(8, 1000))
-    .means("Maximum request header count.")
+    .doc("Maximum request header count.")
     // Browsers send about twenty; hyper's own default.
-    .or("100")
+    .default("100")
     .value(|config| json!(config.proxy.headers_max))
     .typed();
 
 static HEADER_READ_TIMEOUT: Setting<Duration> = key("header_read_timeout", Between("100ms", "5m"))
-    .means("Timeout for receiving request headers.")
+    .doc("Timeout for receiving request headers.")
     // A head arrives in one packet; ten seconds are for bad radio, not for Slowloris.
-    .or("10s")
+    .default("10s")
     .value(|config| text(config.proxy.header_read_timeout).into())
     .typed();
 
 static BODY_BYTES_MAX: Setting<Option<u64>> = key(
     "body_bytes_max",
-    Either(&[Words(&["unlimited"]), Bytes(0, i64::MAX as u64)]),
+    AnyOf(&[Enum(&["unlimited"]), Bytes(0, i64::MAX as u64)]),
 )
-.means("Maximum request body size (413).")
-.or("unlimited")
+.doc("Maximum request body size (413).")
+.default("unlimited")
 .value(|config| json!(config.proxy.body_bytes_max))
 .typed();
 
 static BODY_TIMEOUT: Setting<Duration> = key("body_timeout", Between("100ms", "1h"))
-    .means(
+    .doc(
         "Request body idle timeout before the response starts (408). Also the interval for `body_rate_min`.",
     )
     // Half of what nginx gives a client that sends nothing; what it sends in that time has to reach the rate below.
-    .or("30s")
+    .default("30s")
     .value(|config| text(config.proxy.body_timeout).into())
     .typed();
 
 static BODY_RATE_MIN: Setting<u32> = key("body_rate_min", Bytes(0, 1_048_576))
-    .means("Minimum upload rate in bytes/s; 0 disables.")
+    .doc("Minimum upload rate in bytes/s; 0 disables.")
     // Bytes a second, as Kestrel has it: below what a modem of 2400 baud sends, and far above a slow attack.
-    .or("240")
+    .default("240")
     .value(|config| json!(config.proxy.body_rate_min))
     .typed();
 
 static DISCARD_TIMEOUT: Setting<Duration> = key("discard_timeout", Between("100ms", "1h"))
-    .means("Time to drain a rejected request's body. Slower clients may miss the response.")
+    .doc("Time to drain a rejected request's body. Slower clients may miss the response.")
     // nginx's `lingering_time`: 100 MB at 30 Mbit/s.
-    .or("30s")
+    .default("30s")
     .value(|config| text(config.proxy.discard_timeout).into())
     .typed();
 
 static SEND_TIMEOUT: Setting<Duration> = key("send_timeout", Between("100ms", "1h"))
-    .means("Client write timeout; resets the connection or HTTP/2 stream. Also the interval for `send_rate_min`.")
+    .doc("Client write timeout; resets the connection or HTTP/2 stream. Also the interval for `send_rate_min`.")
     // What nginx gives a client that does not take its response.
-    .or("1m")
+    .default("1m")
     .value(|config| text(config.proxy.send_timeout).into())
     .typed();
 
 static SEND_RATE_MIN: Setting<u32> = key("send_rate_min", Bytes(0, 1_048_576))
-    .means("Minimum download rate in bytes/s; 0 disables.")
+    .doc("Minimum download rate in bytes/s; 0 disables.")
     // Bytes a second, as Kestrel and IIS have it for responses: what is too slow in one direction is in the other.
-    .or("240")
+    .default("240")
     .value(|config| json!(config.proxy.send_rate_min))
     .typed();
 
 static KEEP_ALIVE_TIMEOUT: Setting<Duration> = key("keep_alive_timeout", Between("100ms", "1h"))
-    .means("Keep-alive idle timeout; at least `header_read_timeout`.")
+    .doc("Keep-alive idle timeout; at least `header_read_timeout`.")
     // What nginx gives a client between requests.
-    .or("75s")
+    .default("75s")
     .value(|config| text(config.proxy.keep_alive_timeout).into())
     .typed();
 
 static TUNNEL_TIMEOUT: Setting<Duration> = key("tunnel_timeout", Between("100ms", "1day"))
-    .means("Idle timeout for WebSockets and other tunnels.")
+    .doc("Idle timeout for WebSockets and other tunnels.")
     // What HAProxy's manual sets: a tunnel may be silent for long, and none of its ends can be asked.
-    .or("1h")
+    .default("1h")
     .value(|config| text(config.proxy.tunnel_timeout).into())
     .typed();
 
@@ -245,7 +245,7 @@ pub(crate) static PROXY: Settings = section(
 );
 
 /// Reads the section. Also returns the `client_ip_header` if it holds a single address.
-pub(crate) fn read(root: &mut Section<'_>, surroundings: &Surroundings) -> (ProxyConfig, Option<HeaderName>) {
+pub(crate) fn read(root: &mut Section<'_>, surroundings: &HostInfo) -> (ProxyConfig, Option<HeaderName>) {
     let mut section = root.section("proxy");
     let processors = surroundings.processors.unwrap_or(1).clamp(1, 256);
     let trusted_proxies = section.list(&TRUSTED_PROXIES);

@@ -5,17 +5,17 @@ use std::time::Duration;
 use crate::model::server::ReloadConfig;
 use crate::schema::section_reader::Section;
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{Duration as Between, Either, Words};
+use crate::schema::values::ValueType::{Duration as Between, AnyOf, Enum};
 use crate::text::format::text_or;
 
 static INTERVAL: Setting<Option<Duration>> =
-    key("interval", Either(&[Words(&["never"]), Between("1s", "1h")]))
-        .means(
+    key("interval", AnyOf(&[Enum(&["never"]), Between("1s", "1h")]))
+        .doc(
             "Interval for polling the configuration file for [hot reload](operations.md#hot-reload). SIGHUP \
      always reloads.",
         )
         // Below a second, files would be read while they are written.
-        .or("never")
+        .default("never")
         .flag("--reload-interval", "DURATION")
         .help(
             "Interval for polling the configuration file for changes (hot reload); with `never`, only SIGHUP \

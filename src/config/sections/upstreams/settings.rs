@@ -2,98 +2,98 @@
 
 use std::time::Duration;
 
-use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, SERVER, STATUSES};
+use crate::schema::forms::{HASH_BY, HOST_NAME, NAME, PATH_AND_QUERY, PEM, TARGET_URL, STATUS_RANGE};
 use crate::schema::setting::{Setting, Settings, key, section};
-use crate::schema::values::Values::{
-    self, Boolean, Bytes, Duration as Between, Either, Integer, Keys, List, Share, Text, Words,
+use crate::schema::values::ValueType::{
+    self, Boolean, Bytes, Duration as Between, AnyOf, Integer, Object, List, Fraction, Text, Enum,
 };
 
 /// Statuses that tell of a server in trouble.
-const FAILURE: Values = Either(&[Integer(429, 429), Integer(500, 599)]);
+const FAILURE_STATUS: ValueType = AnyOf(&[Integer(429, 429), Integer(500, 599)]);
 
 pub(crate) static CONNECT_TIMEOUT: Setting<Duration> = key("connect_timeout", Between("1ms", "5m"))
-    .means("Connect timeout.")
+    .doc("Connect timeout.")
     // Within a data centre a connection takes milliseconds; two seconds survive one lost SYN (retried after one).
-    .or("2s")
+    .default("2s")
     .typed();
 
 pub(crate) static RESPONSE_TIMEOUT: Setting<Duration> = key("response_timeout", Between("1ms", "1day"))
-    .means("Timeout for response headers.")
+    .doc("Timeout for response headers.")
     // What nginx, Envoy's peers and Kong wait for an answer.
-    .or("1m")
+    .default("1m")
     .typed();
 
 pub(crate) static IDLE_TIMEOUT: Setting<Duration> = key("idle_timeout", Between("1ms", "1day"))
-    .means("Timeout for stalled bodies during a response.")
+    .doc("Timeout for stalled bodies during a response.")
     // A body that stands still this long will not go on: what nginx and HAProxy's guides give it.
-    .or("1m")
+    .default("1m")
     .typed();
 
 pub(crate) static TOTAL_TIMEOUT: Setting<Duration> = key("total_timeout", Between("1ms", "1day"))
-    .means("Overall request timeout, including retries. Overrides shorter [default timeouts](upstreams.md#timeouts).")
+    .doc("Overall request timeout, including retries. Overrides shorter [default timeouts](upstreams.md#timeouts).")
     .typed();
 
 pub(crate) static IDLE_CONNECTIONS: Setting<usize> = key("idle_connections", Integer(0, 65_536))
-    .means("Idle connection pool size per endpoint and worker.")
+    .doc("Idle connection pool size per endpoint and worker.")
     // The default `connections_max`: a smaller pool closes connections that the next burst reopens. Unused ones time out.
-    .or("1024")
+    .default("1024")
     .typed();
 
 /// A longer one would outlive those of most servers: nginx keeps a connection for 75 s, load balancers for 60 s.
 pub(crate) static IDLE_CONNECTION_TIMEOUT: Setting<Duration> =
     key("idle_connection_timeout", Between("1ms", "50s"))
-        .means(
+        .doc(
             "Pooled connection idle timeout; a lower `Keep-Alive` timeout overrides it. Set it below the \
              server's.",
         )
-        .or_else("50s")
+        .default_doc("50s")
         .typed();
 
 pub(crate) static CONNECTIONS_MAX: Setting<u32> = key("connections_max", Integer(1, 1_000_000))
-    .means("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
+    .doc("Circuit breaker: maximum connections per endpoint, split among workers (at least one each).")
     // More than one server serves at once, and a bound on sockets; Envoy's default.
-    .or("1024")
+    .default("1024")
     .typed();
 
 pub(crate) static PENDING_MAX: Setting<u32> = key("pending_max", Integer(0, 1_000_000))
-    .means("Maximum requests queued for a connection, per worker.")
+    .doc("Maximum requests queued for a connection, per worker.")
     // As many again as a worker's connections: more would only wait to be turned away.
-    .or("1024")
+    .default("1024")
     .typed();
 
 pub(crate) static PENDING_TIMEOUT: Setting<Duration> = key("pending_timeout", Between("1ms", "5m"))
-    .means("Queue timeout.")
+    .doc("Queue timeout.")
     // A request that found no connection for a second would better be told.
-    .or("1s")
+    .default("1s")
     .typed();
 
 pub(crate) static SLOW_START: Setting<Duration> = key("slow_start", Between("0s", "1h"))
-    .means("Traffic ramp-up time for new or recovered endpoints. Incompatible with `hash`.")
-    .or("0s")
+    .doc("Traffic ramp-up time for new or recovered endpoints. Incompatible with `hash`.")
+    .default("0s")
     .typed();
 
 pub(crate) static UPSTREAM: Settings = section(
     "upstream",
     &[
-        key("name", Text(&NAME)).means("Unique name.").required(),
-        key("targets", List(&Either(&[Text(&SERVER), Keys(&TARGET)])))
-            .means("Backend servers. The default port is 80 or 443.")
+        key("name", Text(&NAME)).doc("Unique name.").required(),
+        key("targets", List(&AnyOf(&[Text(&TARGET_URL), Object(&TARGET)])))
+            .doc("Backend servers. The default port is 80 or 443.")
             .required(),
-        key("protocol", Words(&["http1", "h2", "auto"]))
-            .means("`h2` (HTTP/2, gRPC) uses prior knowledge or ALPN; `auto` requires `https`.")
-            .or("http1"),
+        key("protocol", Enum(&["http1", "h2", "auto"]))
+            .doc("`h2` (HTTP/2, gRPC) uses prior knowledge or ALPN; `auto` requires `https`.")
+            .default("http1"),
         key(
             "balance",
-            Either(&[
-                Words(&["round_robin", "least_request", "hash:ip"]),
+            AnyOf(&[
+                Enum(&["round_robin", "least_request", "hash:ip"]),
                 Text(&HASH_BY),
             ]),
         )
-        .means(
+        .doc(
             "[Load balancing](upstreams.md#load-balancing) algorithm. `hash` is consistent hashing \
              (sticky sessions).",
         )
-        .or("round_robin"),
+        .default("round_robin"),
         CONNECT_TIMEOUT.key,
         RESPONSE_TIMEOUT.key,
         IDLE_TIMEOUT.key,
@@ -104,60 +104,60 @@ pub(crate) static UPSTREAM: Settings = section(
         PENDING_MAX.key,
         PENDING_TIMEOUT.key,
         SLOW_START.key,
-        key("retries", Keys(&RETRIES)).means("Retry policy."),
-        key("ejection", Keys(&EJECTION)).means("Outlier detection (passive health checks)."),
-        key("health", Keys(&HEALTH))
-            .means("Active health checks.")
-            .or_else("disabled"),
-        key("tls", Keys(&TLS)).means("TLS and mTLS for `https` targets."),
+        key("retries", Object(&RETRIES)).doc("Retry policy."),
+        key("ejection", Object(&EJECTION)).doc("Outlier detection (passive health checks)."),
+        key("health", Object(&HEALTH))
+            .doc("Active health checks.")
+            .default_doc("disabled"),
+        key("tls", Object(&TLS)).doc("TLS and mTLS for `https` targets."),
     ],
 );
 
 /// Finer shares than a percent are not needed.
 pub(crate) static WEIGHT: Setting<u32> = key("weight", Integer(1, 100))
-    .means("Relative weight.")
-    .or("1")
+    .doc("Relative weight.")
+    .default("1")
     .typed();
 
 static TARGET: Settings = section(
     "target",
     &[
-        key("url", Text(&SERVER)).means("Server URL.").required(),
+        key("url", Text(&TARGET_URL)).doc("Server URL.").required(),
         WEIGHT.key,
     ],
 );
 
 pub(crate) static TRIES: Setting<u32> = key("tries", Integer(1, 10))
-    .means("Maximum attempts, including the first.")
+    .doc("Maximum attempts, including the first.")
     // Two more tries pass over two servers of one that are down; each further one mostly adds load.
-    .or("3")
+    .default("3")
     .typed();
 
 pub(crate) static REPLAY_BYTES_MAX: Setting<usize> = key("body_bytes_max", Bytes(0, 16_777_216))
-    .means("Maximum body buffered for retries.")
+    .doc("Maximum body buffered for retries.")
     // Holds most bodies of APIs, and little beside what a connection may buffer anyway.
-    .or("65536")
+    .default("65536")
     .typed();
 
-pub(crate) static RETRY_BUDGET: Setting<u32> = key("budget", Share(0, 1000))
-    .means("Retry budget, as a fraction of in-flight requests.")
+pub(crate) static RETRY_BUDGET: Setting<u32> = key("budget", Fraction(0, 1000))
+    .doc("Retry budget, as a fraction of in-flight requests.")
     // Envoy's and Linkerd's: when everything fails, load grows by a fifth at most.
-    .or("0.2")
+    .default("0.2")
     .typed();
 
 pub(crate) static RETRY_BUDGET_MIN: Setting<u32> = key("budget_min", Integer(0, 10_000))
-    .means("Concurrent retries always allowed.")
+    .doc("Concurrent retries always allowed.")
     // So that requests that come one at a time can be retried at all; Envoy's default.
-    .or("3")
+    .default("3")
     .typed();
 
 static RETRIES: Settings = section(
     "retries",
     &[
         TRIES.key,
-        key("on", List(&Either(&[Words(&["reset"]), FAILURE])))
-            .means("Retry conditions for idempotent requests. `[]` retries only connect failures.")
-            .or("[reset]"),
+        key("on", List(&AnyOf(&[Enum(&["reset"]), FAILURE_STATUS])))
+            .doc("Retry conditions for idempotent requests. `[]` retries only connect failures.")
+            .default("[reset]"),
         REPLAY_BYTES_MAX.key,
         RETRY_BUDGET.key,
         RETRY_BUDGET_MIN.key,
@@ -165,36 +165,36 @@ static RETRIES: Settings = section(
 );
 
 pub(crate) static EJECTION_FAILURES: Setting<u32> = key("failures", Integer(0, 10_000))
-    .means("Consecutive failures before ejection; 0 disables.")
+    .doc("Consecutive failures before ejection; 0 disables.")
     // By chance a server that fails one request in five fails as many in a row once in 3,000; Envoy's default.
-    .or("5")
+    .default("5")
     .typed();
 
 pub(crate) static EJECTION_TIME: Setting<Duration> = key("base_time", Between("1ms", "1day"))
-    .means("Ejection time, multiplied by consecutive ejections.")
+    .doc("Ejection time, multiplied by consecutive ejections.")
     // About what a process takes to restart.
-    .or("10s")
+    .default("10s")
     .typed();
 
 pub(crate) static EJECTION_TIME_MAX: Setting<Duration> = key("max_time", Between("1ms", "1day"))
-    .means("Maximum ejection time.")
+    .doc("Maximum ejection time.")
     // A server that keeps failing is asked again every five minutes; Envoy's default.
-    .or("5m")
+    .default("5m")
     .typed();
 
-pub(crate) static EJECTION_SHARE_MAX: Setting<u32> = key("share_max", Share(0, 1000))
-    .means("Maximum fraction of endpoints ejected, rounded down.")
+pub(crate) static EJECTION_SHARE_MAX: Setting<u32> = key("share_max", Fraction(0, 1000))
+    .doc("Maximum fraction of endpoints ejected, rounded down.")
     // Half has to bear the load of all: leaving out more would bring down the rest.
-    .or("0.5")
+    .default("0.5")
     .typed();
 
 static EJECTION: Settings = section(
     "ejection",
     &[
         EJECTION_FAILURES.key,
-        key("statuses", List(&FAILURE))
-            .means("Statuses counted as failures.")
-            .or("[502, 503, 504]"),
+        key("statuses", List(&FAILURE_STATUS))
+            .doc("Statuses counted as failures.")
+            .default("[502, 503, 504]"),
         EJECTION_TIME.key,
         EJECTION_TIME_MAX.key,
         EJECTION_SHARE_MAX.key,
@@ -202,41 +202,41 @@ static EJECTION: Settings = section(
 );
 
 pub(crate) static HEALTH_INTERVAL: Setting<Duration> = key("interval", Between("10ms", "1h"))
-    .means("Check interval, with ±10% jitter.")
+    .doc("Check interval, with ±10% jitter.")
     // Finds a dead server within three intervals, and is no load.
-    .or("5s")
+    .default("5s")
     .typed();
 
 pub(crate) static HEALTH_TIMEOUT: Setting<Duration> = key("timeout", Between("1ms", "5m"))
-    .means("Check timeout.")
+    .doc("Check timeout.")
     // A server that takes longer to say that it is well is not.
-    .or("2s")
+    .default("2s")
     .typed();
 
 pub(crate) static HEALTHY_AFTER: Setting<u32> = key("healthy_after", Integer(1, 100))
-    .means("Consecutive successes to become healthy.")
+    .doc("Consecutive successes to become healthy.")
     // One success may be luck.
-    .or("2")
+    .default("2")
     .typed();
 
 pub(crate) static UNHEALTHY_AFTER: Setting<u32> = key("unhealthy_after", Integer(1, 100))
-    .means("Consecutive failures to become unhealthy.")
+    .doc("Consecutive failures to become unhealthy.")
     // One lost packet, or one pause for garbage, must not take a server out.
-    .or("3")
+    .default("3")
     .typed();
 
 static HEALTH: Settings = section(
     "health",
     &[
         key("path", Text(&PATH_AND_QUERY))
-            .means("Request path.")
+            .doc("Request path.")
             .required(),
         key("host", Text(&HOST_NAME))
-            .means("`Host` header.")
-            .or_else("target's host"),
-        key("statuses", List(&Either(&[Integer(200, 599), Text(&STATUSES)])))
-            .means("Healthy statuses.")
-            .or("[200-299]"),
+            .doc("`Host` header.")
+            .default_doc("target's host"),
+        key("statuses", List(&AnyOf(&[Integer(200, 599), Text(&STATUS_RANGE)])))
+            .doc("Healthy statuses.")
+            .default("[200-299]"),
         HEALTH_INTERVAL.key,
         HEALTH_TIMEOUT.key,
         HEALTHY_AFTER.key,
@@ -245,21 +245,21 @@ static HEALTH: Settings = section(
 );
 
 pub(crate) static ACCEPT_ANY_CERTIFICATE: Setting<bool> = key("insecure_accept_any_certificate", Boolean)
-    .means("Disable certificate verification. For testing only.")
-    .or("false")
+    .doc("Disable certificate verification. For testing only.")
+    .default("false")
     .typed();
 
 static TLS: Settings = section(
     "upstream_tls",
     &[
         key("ca_file", Text(&PEM))
-            .means("CA bundle for verifying targets.")
-            .or_else("system CAs"),
+            .doc("CA bundle for verifying targets.")
+            .default_doc("system CAs"),
         key("server_name", Text(&HOST_NAME))
-            .means("Name for SNI and certificate verification.")
-            .or_else("target's host"),
-        key("certificate", Text(&PEM)).means("Client certificate chain for mTLS."),
-        key("key", Text(&PEM)).means("Client private key."),
+            .doc("Name for SNI and certificate verification.")
+            .default_doc("target's host"),
+        key("certificate", Text(&PEM)).doc("Client certificate chain for mTLS."),
+        key("key", Text(&PEM)).doc("Client private key."),
         ACCEPT_ANY_CERTIFICATE.key,
     ],
 );

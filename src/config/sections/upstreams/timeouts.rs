@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::settings as keys;
-use crate::model::routes::route::{PartAction, RouteAction};
+use crate::model::routes::route::{SplitAction, RouteAction};
 use crate::schema::section_reader::Section;
 use crate::schema::setting::Setting;
 
@@ -27,10 +27,10 @@ impl UpstreamTimeouts {
     pub(crate) fn read(section: &mut Section<'_>) -> Self {
         let total = section.optional(&keys::TOTAL_TIMEOUT);
         let mut read = |setting: &Setting<Duration>| {
-            let written = section.optional(setting);
+            let configured = section.optional(setting);
             Timeout {
-                value: written.unwrap_or_else(|| setting.default().max(total.unwrap_or_default())),
-                is_default: written.is_none(),
+                value: configured.unwrap_or_else(|| setting.default().max(total.unwrap_or_default())),
+                is_default: configured.is_none(),
             }
         };
         Self {
@@ -64,7 +64,7 @@ pub(crate) fn override_defaults(
         RouteAction::Forward(forward) => forward.response_timeout = forward.response_timeout.or(response),
         RouteAction::Split(parts) => {
             for part in parts {
-                if let PartAction::Forward(forward) = &mut part.action {
+                if let SplitAction::Forward(forward) = &mut part.action {
                     forward.response_timeout = forward.response_timeout.or(response);
                 }
             }
@@ -87,11 +87,11 @@ mod tests {
     const NEVER: u64 = u64::MAX;
 
     /// The response, idle and total timeouts in seconds.
-    fn written(values: &'static [u64]) -> impl Strategy<Value = [Option<u64>; 3]> {
+    fn any_timeouts(values: &'static [u64]) -> impl Strategy<Value = [Option<u64>; 3]> {
         [of(select(values)), of(select(values)), of(select(values))]
     }
 
-    fn with(mut section: Value, timeouts: [Option<u64>; 3]) -> Value {
+    fn with_timeouts(mut section: Value, timeouts: [Option<u64>; 3]) -> Value {
         for (key, seconds) in ["response_timeout", "idle_timeout", "total_timeout"]
             .into_iter()
             .zip(timeouts)
@@ -106,8 +106,8 @@ mod tests {
     proptest! {
         #[test]
         fn a_silent_upstream_gets_the_written_timeouts_and_no_shorter_default(
-            of_upstream in written(&[5, 60, 600, 86_400]),
-            of_route in written(&[0, 5, 60, 300, 86_400]),
+            of_upstream in any_timeouts(&[5, 60, 600, 86_400]),
+            of_route in any_timeouts(&[0, 5, 60, 300, 86_400]),
             is_split: bool,
         ) {
             let route = match is_split {
@@ -116,8 +116,8 @@ mod tests {
             };
             let file = json!({
                 "node_id": "a",
-                "upstreams": [with(json!({"name": "up", "targets": ["http://h:1"]}), of_upstream)],
-                "routes": [with(route, of_route)],
+                "upstreams": [with_timeouts(json!({"name": "up", "targets": ["http://h:1"]}), of_upstream)],
+                "routes": [with_timeouts(route, of_route)],
             });
             let config = Config::from_yaml("w.yaml", &file.to_string()).unwrap();
             let (route, upstream) = (&config.routes[0], &config.upstreams[0]);
@@ -128,8 +128,8 @@ mod tests {
             ];
             let bound = |seconds| if seconds == 0 { NEVER } else { seconds };
             let [response, idle, total] = [0, 1, 2].map(|index| of_route[index].or(of_upstream[index]).map(bound));
-            for (written, actual) in [response, idle].into_iter().zip(actual) {
-                let expected = written.into_iter().chain(total).min().unwrap_or(DEFAULT);
+            for (any_timeouts, actual) in [response, idle].into_iter().zip(actual) {
+                let expected = any_timeouts.into_iter().chain(total).min().unwrap_or(DEFAULT);
                 prop_assert_eq!(bound(actual.as_secs()).min(total.unwrap_or(NEVER)), expected, "{}", file);
             }
             prop_assert_eq!(Config::from_yaml("w.yaml", &config.to_json().to_string()).unwrap(), config);

@@ -7,24 +7,24 @@ use super::timeouts::UpstreamTimeouts;
 use super::values::{
     RetryCause, balance, failure_status, gateway_errors, protocol, retry_cause, status_range,
 };
-use crate::diagnostics::error::Report;
-use crate::model::surroundings::Surroundings;
+use crate::diagnostics::error::ErrorCollector;
+use crate::model::surroundings::HostInfo;
 use crate::model::upstreams::load_balancing::Balance;
 use crate::model::upstreams::upstream::{
     EjectionConfig, HealthConfig, RetryConfig, StatusRange, Target, UpstreamConfig, UpstreamProtocol,
     UpstreamTls,
 };
-use crate::schema::section_reader::{Element, Found, Section};
+use crate::schema::section_reader::{ListItem, Spanned, Section};
 use crate::sections::syntax::{pem, request_path, server_name, target_or_service};
-use crate::text::scalars::Wrong;
+use crate::text::scalars::BadValue;
 
 /// Reads all of an upstream but its name and `timeouts`.
 pub(crate) fn upstream(
     mut section: Section<'_>,
     name: Option<String>,
     timeouts: UpstreamTimeouts,
-    surroundings: &Surroundings,
-    report: &Report,
+    surroundings: &HostInfo,
+    report: &ErrorCollector,
 ) -> Option<UpstreamConfig> {
     section.require_elements(
         "targets",
@@ -36,10 +36,10 @@ pub(crate) fn upstream(
         .into_iter()
         .filter_map(|element| weighted_target(element, &target));
     // Nothing else says of a service whether it speaks TLS.
-    let speaks_tls = section.has("tls");
+    let has_tls = section.has("tls");
     let targets: Vec<_> = targets
         .map(|target| Target {
-            tls: target.tls || speaks_tls && target.service.is_some() && target.unix_path().is_none(),
+            tls: target.tls || has_tls && target.service.is_some() && target.unix_path().is_none(),
             ..target
         })
         .collect();
@@ -77,12 +77,12 @@ pub(crate) fn upstream(
 }
 
 fn weighted_target(
-    element: Element<'_, Target>,
-    target: impl Fn(&str) -> Result<Target, Wrong>,
+    element: ListItem<'_, Target>,
+    target: impl Fn(&str) -> Result<Target, BadValue>,
 ) -> Option<Target> {
     let mut section = match element {
-        Element::Value(found) => return Some(found.value),
-        Element::Section(section) => section,
+        ListItem::Value(found) => return Some(found.value),
+        ListItem::Section(section) => section,
     };
     section.require("url", "set the server URL, such as `http://127.0.0.1:9000`");
     let url = section.value("url", target);
@@ -94,7 +94,7 @@ fn weighted_target(
 fn retries(section: &mut Section<'_>) -> RetryConfig {
     let mut section = section.section("retries");
     let on = section.values("on", retry_cause);
-    let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], Found::into_values);
+    let on: Vec<_> = on.map_or_else(|| vec![RetryCause::Reset], Spanned::into_values);
     let status = |cause: &RetryCause| match cause {
         RetryCause::Reset => None,
         RetryCause::Status(status) => Some(*status),
@@ -116,7 +116,7 @@ fn ejection(section: &mut Section<'_>) -> EjectionConfig {
     let statuses = section.values("statuses", failure_status);
     let ejection = EjectionConfig {
         failures: section.read(&keys::EJECTION_FAILURES),
-        statuses: statuses.map_or_else(gateway_errors, Found::into_values),
+        statuses: statuses.map_or_else(gateway_errors, Spanned::into_values),
         base_time: section.read(&keys::EJECTION_TIME),
         max_time: section.read(&keys::EJECTION_TIME_MAX),
         share_max_permille: section.read(&keys::EJECTION_SHARE_MAX),
@@ -127,7 +127,7 @@ fn ejection(section: &mut Section<'_>) -> EjectionConfig {
 
 fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
     if !section.has("health") {
-        section.expect_key("health");
+        section.allow_key("health");
         return None;
     }
     let mut section = section.section("health");
@@ -144,7 +144,7 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
                     last: 299,
                 }]
             },
-            Found::into_values,
+            Spanned::into_values,
         ),
         interval: section.read(&keys::HEALTH_INTERVAL),
         timeout: section.read(&keys::HEALTH_TIMEOUT),
@@ -158,8 +158,8 @@ fn health(section: &mut Section<'_>) -> Option<HealthConfig> {
     })
 }
 
-fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> UpstreamTls {
-    let is_written = section.has("tls");
+fn tls(section: &mut Section<'_>, targets: &[Target], report: &ErrorCollector) -> UpstreamTls {
+    let has_tls = section.has("tls");
     let mut section = section.section("tls");
     let certificate = section.value("certificate", pem);
     let key = section.value("key", pem);
@@ -168,7 +168,7 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> Upstre
         (&key, (&certificate, "certificate")),
     ] {
         if let (Some(one), (None, missing)) = (one, other) {
-            report.wrong(
+            report.error(
                 &one.at,
                 format!("requires `{missing}`"),
                 "set both `certificate` and `key`",
@@ -182,8 +182,8 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> Upstre
         key: key.map(|found| found.value),
         insecure_accept_any_certificate: section.read(&keys::ACCEPT_ANY_CERTIFICATE),
     };
-    if is_written && !targets.is_empty() && targets.iter().all(|target| !target.tls) {
-        report.wrong(
+    if has_tls && !targets.is_empty() && targets.iter().all(|target| !target.tls) {
+        report.error(
             &section.at,
             "`tls` is set, but no target uses TLS",
             "use `https://` targets, or remove `tls`",
@@ -193,20 +193,20 @@ fn tls(section: &mut Section<'_>, targets: &[Target], report: &Report) -> Upstre
     tls
 }
 
-fn check_protocol(protocol: Option<&Found<UpstreamProtocol>>, targets: &[Target], report: &Report) {
+fn check_protocol(protocol: Option<&Spanned<UpstreamProtocol>>, targets: &[Target], report: &ErrorCollector) {
     if let Some(found) = protocol
         && found.value == UpstreamProtocol::Auto
         && targets.iter().any(|target| !target.tls)
     {
         let problem = "`auto` requires TLS to negotiate the HTTP version";
-        report.wrong(&found.at, problem, "use `http1` or `h2`, or `https://` targets");
+        report.error(&found.at, problem, "use `http1` or `h2`, or `https://` targets");
     }
 }
 
-fn check_slow_start(slow_start: Option<&Found<Duration>>, balance: Option<&Found<Balance>>, report: &Report) {
+fn check_slow_start(slow_start: Option<&Spanned<Duration>>, balance: Option<&Spanned<Balance>>, report: &ErrorCollector) {
     let hashed = balance.is_some_and(|found| matches!(found.value, Balance::Hash(_)));
     if let Some(found) = slow_start.filter(|found| hashed && !found.value.is_zero()) {
         let problem = "slow start cannot be combined with consistent hashing";
-        report.wrong(&found.at, problem, "remove `slow_start` or change `balance`");
+        report.error(&found.at, problem, "remove `slow_start` or change `balance`");
     }
 }

@@ -3,9 +3,9 @@
 use http::StatusCode;
 
 use crate::diagnostics::error::did_you_mean;
-use crate::model::upstreams::load_balancing::{Balance, NoBalance};
+use crate::model::upstreams::load_balancing::{Balance, InvalidBalance};
 use crate::model::upstreams::upstream::{StatusRange, UpstreamProtocol};
-use crate::text::scalars::{Wrong, invalid, shown, wrong};
+use crate::text::scalars::{BadValue, invalid, shown, fail};
 
 pub(crate) const PROTOCOLS: [(&str, UpstreamProtocol); 3] = [
     ("http1", UpstreamProtocol::Http1),
@@ -19,7 +19,7 @@ pub(crate) enum RetryCause {
     Status(StatusCode),
 }
 
-pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, Wrong> {
+pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, BadValue> {
     if text == "reset" {
         return Ok(RetryCause::Reset);
     }
@@ -34,20 +34,20 @@ pub(crate) fn retry_cause(text: &str) -> Result<RetryCause, Wrong> {
 }
 
 /// Reads a status that tells of a server in trouble.
-pub(crate) fn failure_status(text: &str) -> Result<StatusCode, Wrong> {
+pub(crate) fn failure_status(text: &str) -> Result<StatusCode, BadValue> {
     let status = text.parse::<u16>().ok();
     let status = status.filter(|status| *status == 429 || (500..600).contains(status));
     let status = status.and_then(|status| StatusCode::from_u16(status).ok());
     status.map_or_else(
         || {
             let problem = format!("invalid failure status `{}`", shown(text));
-            wrong(problem, "use 429 or 500 to 599")
+            fail(problem, "use 429 or 500 to 599")
         },
         Ok,
     )
 }
 
-pub(crate) fn status_range(text: &str) -> Result<StatusRange, Wrong> {
+pub(crate) fn status_range(text: &str) -> Result<StatusRange, BadValue> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let status = |text: &str| text.trim().parse::<u16>().ok().filter(|s| (200..600).contains(s));
     match (status(first), status(last)) {
@@ -60,7 +60,7 @@ pub(crate) fn status_range(text: &str) -> Result<StatusRange, Wrong> {
     }
 }
 
-pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, Wrong> {
+pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, BadValue> {
     let known = PROTOCOLS.iter().find(|(name, _)| *name == text);
     known.map_or_else(
         || {
@@ -68,7 +68,7 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, Wrong> {
                 "invalid protocol `{}`: expected `http1`, `h2` or `auto`",
                 shown(text)
             );
-            wrong(
+            fail(
                 problem,
                 did_you_mean(text, PROTOCOLS.iter().map(|(name, _)| *name)),
             )
@@ -77,8 +77,8 @@ pub(crate) fn protocol(text: &str) -> Result<UpstreamProtocol, Wrong> {
     )
 }
 
-pub(crate) fn balance(text: &str) -> Result<Balance, Wrong> {
-    text.parse().or_else(|NoBalance| {
+pub(crate) fn balance(text: &str) -> Result<Balance, BadValue> {
+    text.parse().or_else(|InvalidBalance| {
         let problem = format!("invalid load balancing algorithm `{}`", shown(text));
         let words = ["round_robin", "least_request", "hash:ip"];
         let remedy = match did_you_mean(text, words) {
@@ -89,7 +89,7 @@ pub(crate) fn balance(text: &str) -> Result<Balance, Wrong> {
             }
             near => near,
         };
-        wrong(problem, remedy)
+        fail(problem, remedy)
     })
 }
 

@@ -19,32 +19,32 @@ use std::time::Duration;
 use thiserror::Error;
 use weir_rules::{Now, Period, SyncMode, UnixMillis};
 
-use super::handoff::{Estate, EstateError, EstateRecord};
-use super::ineligibility::Blocked;
+use super::handoff::{HandoffState, HandoffError, HandoffRecord};
+use super::ineligibility::NoShareReason;
 use super::record::RosterRecord;
 use super::roster::{Roster, RosterConfig};
 use super::share::ShareTable;
 use crate::decide::Limiter;
 use crate::replica::{NodeId, ReplicaId};
-use member_view::Sights;
+use member_view::MemberTable;
 
-pub use member_view::Sight;
+pub use member_view::MemberInfo;
 pub use modes::AnnouncedMode;
-pub use status::{EscrowReading, EscrowStatus, PeriodStatus, WillStatus};
+pub use status::{EscrowStats, EscrowStatus, PeriodStatus, HandoffStatus};
 
 /// How often what is blocked is looked at again where nothing new was heard.
-const RETRY: Duration = Duration::from_millis(100);
+const BLOCKED_RETRY: Duration = Duration::from_millis(100);
 /// How often a will is looked at while rows of the leaver are still on their way.
-const WILL_RETRY: Duration = Duration::from_millis(5);
+const HANDOFF_RETRY: Duration = Duration::from_millis(5);
 /// How much longer than S rows outlive their windows, for what is late on the way.
 const GRACE_MARGIN: Duration = Duration::from_secs(1);
 /// How often the rules are asked for their bounded periods. A switch to bounded mode is announced seconds ahead.
 const RULES_INTERVAL: Duration = Duration::from_millis(100);
 /// How often everything else that only time changes is looked at: members to forget.
-const LOOK: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How far replication has come, as wills have to know.
-pub trait Logs {
+pub trait LogProgress {
     /// The version of a replica's log below which nothing is missing here.
     fn held(&self, log: &ReplicaId) -> u64;
     /// Whether any row held carries a count of the replica.
@@ -54,7 +54,7 @@ pub trait Logs {
 /// What has come about. The table of shares has been replaced already: rows that exist are to be told, in the
 /// order of the fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Outcome {
+pub struct EscrowChanges {
     /// The rows of these replicas are this node's own from now on.
     pub inherited: Vec<ReplicaId>,
     /// This node has a share of the windows that start then.
@@ -88,11 +88,11 @@ pub enum ForgetError {
 enum Departure {
     Staying,
     /// Marked; what was counted is still on its way into the log.
-    Marked,
+    Announced,
     /// The will names this heir.
-    Bequeathed(ReplicaId),
+    HandingOff(ReplicaId),
     /// Nothing is left to wait for.
-    Settled,
+    Done,
 }
 
 /// The roster and the estate of one node at work.
@@ -102,29 +102,29 @@ pub struct Escrow {
     /// How long a share outlives its windows: late requests and late frames still find it.
     grace: Duration,
     roster: Roster,
-    estate: Estate,
+    handoff: HandoffState,
     shares: Arc<ShareTable>,
     /// Some rule is bounded, or was since this node started. Until then nobody is counted, so that a cluster
     /// without bounded rules gathers no dead members.
-    involved: bool,
+    is_active: bool,
     /// When the rules are looked at next, on the monotonic clock.
-    rules_due: Duration,
+    rules_deadline: Duration,
     periods: Vec<Period>,
-    sights: Sights,
+    members: MemberTable,
     /// What this node decides by; its `from` may lie before the one that it announces.
-    applied: AnnouncedMode,
+    applied_mode: AnnouncedMode,
     /// Starts of the windows in progress that have no share, and why.
-    blocked: BTreeMap<UnixMillis, Blocked>,
+    blocked: BTreeMap<UnixMillis, NoShareReason>,
     departure: Departure,
     decided_total: u64,
     /// The highest reading of the wall clock.
     clock: UnixMillis,
     /// When the next window starts.
-    next_turn: UnixMillis,
-    looked_at: UnixMillis,
+    next_window: UnixMillis,
+    advanced_at: UnixMillis,
     /// Something was heard that was not looked at yet.
-    news: bool,
-    will_pending: bool,
+    is_dirty: bool,
+    handoff_pending: bool,
 }
 
 /// How long rows have to outlive their windows where two clocks may differ by `skew`, and at least `grace`. As long
@@ -148,58 +148,58 @@ impl Escrow {
         Self {
             grace,
             roster: Roster::new(me.clone(), config),
-            estate: Estate::new(me.clone()),
+            handoff: HandoffState::new(me.clone()),
             shares,
-            involved: false,
-            rules_due: Duration::ZERO,
+            is_active: false,
+            rules_deadline: Duration::ZERO,
             periods: Vec::new(),
-            sights: Sights::new(me.clone(), mode),
-            applied: mode,
+            members: MemberTable::new(me.clone(), mode),
+            applied_mode: mode,
             blocked: BTreeMap::new(),
             departure: Departure::Staying,
             decided_total: 0,
             clock: UnixMillis(0),
-            next_turn: UnixMillis(0),
-            looked_at: UnixMillis(0),
-            news: false,
-            will_pending: false,
+            next_window: UnixMillis(0),
+            advanced_at: UnixMillis(0),
+            is_dirty: false,
+            handoff_pending: false,
             me,
         }
     }
 
     /// Every replica that membership knows, this one included.
-    pub fn handle_members(&mut self, sights: Vec<Sight>, now: UnixMillis) {
+    pub fn handle_members(&mut self, members: Vec<MemberInfo>, now: UnixMillis) {
         self.clock = now.max(self.clock);
-        self.sights.replace(sights);
-        if self.involved {
-            self.absorb();
+        self.members.replace(members);
+        if self.is_active {
+            self.update_roster();
         }
     }
 
     /// The periods of rules that are bounded, or will be, and the cluster-wide mode that this node decides
     /// by.
-    pub fn handle_rules(&mut self, periods: Vec<Period>, applied: AnnouncedMode, now: UnixMillis) {
+    pub fn handle_rules(&mut self, periods: Vec<Period>, applied_mode: AnnouncedMode, now: UnixMillis) {
         self.clock = now.max(self.clock);
-        if periods == self.periods && applied == self.applied {
+        if periods == self.periods && applied_mode == self.applied_mode {
             return;
         }
         self.periods = periods;
-        self.applied = applied;
-        self.news = true;
+        self.applied_mode = applied_mode;
+        self.is_dirty = true;
         // Of other periods, other windows start next.
-        self.next_turn = UnixMillis(0);
-        if !self.involved && !self.periods.is_empty() {
-            self.involved = true;
-            self.absorb();
+        self.next_window = UnixMillis(0);
+        if !self.is_active && !self.periods.is_empty() {
+            self.is_active = true;
+            self.update_roster();
         }
     }
 
     /// Looks at the rules of `limiter` and the mode that it decides by, if that is due; whether it was.
-    pub fn look_at_rules(&mut self, limiter: &Limiter, applied: AnnouncedMode, now: Now) -> bool {
-        let is_due = now.monotonic >= self.rules_due;
+    pub fn look_at_rules(&mut self, limiter: &Limiter, applied_mode: AnnouncedMode, now: Now) -> bool {
+        let is_due = now.monotonic >= self.rules_deadline;
         if is_due {
-            self.rules_due = now.monotonic + RULES_INTERVAL;
-            self.handle_rules(limiter.bounded_periods(now.wall), applied, now.wall);
+            self.rules_deadline = now.monotonic + RULES_INTERVAL;
+            self.handle_rules(limiter.bounded_periods(now.wall), applied_mode, now.wall);
         }
         is_due
     }
@@ -214,46 +214,46 @@ impl Escrow {
     /// requests wait for its share; sooner while a share or a will is waited for.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<UnixMillis> {
-        let patience = match (self.will_pending, self.blocked.is_empty() && !self.is_leaving()) {
-            (true, _) => WILL_RETRY,
-            (false, false) => RETRY,
-            (false, true) => LOOK,
+        let interval = match (self.handoff_pending, self.blocked.is_empty() && !self.is_leaving()) {
+            (true, _) => HANDOFF_RETRY,
+            (false, false) => BLOCKED_RETRY,
+            (false, true) => IDLE_INTERVAL,
         };
-        let look = if self.news {
+        let next_check = if self.is_dirty {
             self.clock
         } else {
-            self.looked_at.plus(patience)
+            self.advanced_at.plus(interval)
         };
-        let listened = self.blocked.values().filter_map(|blocked| match blocked {
-            Blocked::Listening { until } => Some(*until),
+        let deadlines = self.blocked.values().filter_map(|blocked| match blocked {
+            NoShareReason::Listening { until } => Some(*until),
             _ => None,
         });
-        let due = listened.fold(look.min(self.next_turn), UnixMillis::min);
-        self.involved.then_some(due)
+        let deadline = deadlines.fold(next_check.min(self.next_window), UnixMillis::min);
+        self.is_active.then_some(deadline)
     }
 
     /// Takes the shares that may be taken, executes the wills that may be executed, and goes on leaving.
-    pub fn advance(&mut self, now: UnixMillis, logs: &impl Logs) -> Outcome {
+    pub fn advance(&mut self, now: UnixMillis, logs: &impl LogProgress) -> EscrowChanges {
         self.clock = now.max(self.clock);
-        let mut outcome = Outcome::default();
-        if !self.involved {
+        let mut outcome = EscrowChanges::default();
+        if !self.is_active {
             return outcome;
         }
-        self.looked_at = self.clock;
-        self.news = false;
+        self.advanced_at = self.clock;
+        self.is_dirty = false;
         self.roster.handle_tick(self.clock);
-        let turned = self.clock >= self.next_turn;
-        if turned {
-            self.turn_windows(logs);
+        let is_new_window = self.clock >= self.next_window;
+        if is_new_window {
+            self.rotate_windows(logs);
         }
-        self.execute_wills(logs, &mut outcome);
+        self.accept_handoffs(logs, &mut outcome);
         self.take_shares(&mut outcome);
-        if turned || !outcome.inherited.is_empty() || !outcome.decided.is_empty() {
-            let held = self.roster.decided().chain(self.estate.memberships());
+        if is_new_window || !outcome.inherited.is_empty() || !outcome.decided.is_empty() {
+            let held = self.roster.decided().chain(self.handoff.memberships());
             self.shares.replace(held.cloned());
         }
-        outcome.heirs = self.sights.take_new_heirs();
-        self.go_on_leaving(logs);
+        outcome.heirs = self.members.take_successors();
+        self.advance_departure(logs);
         outcome
     }
 
@@ -265,13 +265,13 @@ impl Escrow {
     /// The record to publish, once any rule is bounded; its version rises with every change.
     #[must_use]
     pub fn roster_record(&self) -> Option<&RosterRecord> {
-        self.involved.then(|| self.roster.record())
+        self.is_active.then(|| self.roster.record())
     }
 
     /// As [`Escrow::roster_record`], of wills.
     #[must_use]
-    pub fn estate_record(&self) -> Option<&EstateRecord> {
-        self.involved.then(|| self.estate.record())
+    pub fn estate_record(&self) -> Option<&HandoffRecord> {
+        self.is_active.then(|| self.handoff.record())
     }
 
     /// The operator says that `node` is gone for good and that its process has stopped. Gives the replicas that
@@ -281,22 +281,22 @@ impl Escrow {
     /// Who is not counted, or is alive in its only life, cannot be forgotten; nothing changed.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Result<Vec<ReplicaId>, ForgetError> {
         self.clock = now.max(self.clock);
-        if !self.involved {
+        if !self.is_active {
             return Err(ForgetError::NotBounded);
         }
-        let lives = self
+        let replicas = self
             .roster
             .members()
             .filter(|member| member.replica.node == *node);
-        let lives: Vec<_> = lives
+        let replicas: Vec<_> = replicas
             .filter(|member| member.departed_until.is_none() && member.replica != self.me)
             .collect();
-        match &lives[..] {
+        match &replicas[..] {
             [] if *node == self.me.node => Err(ForgetError::Itself),
             [] => Err(ForgetError::Unknown),
             [only] if only.dead_since.is_none() => Err(ForgetError::Alive),
             _ => {
-                self.news = true;
+                self.is_dirty = true;
                 let gone = self.roster.forget(node, self.clock);
                 (!gone.is_empty()).then_some(gone).ok_or(ForgetError::Full)
             }
@@ -309,24 +309,24 @@ impl Escrow {
         if self.departure != Departure::Staying {
             return;
         }
-        self.news = true;
-        self.departure = Departure::Settled;
-        if self.involved {
+        self.is_dirty = true;
+        self.departure = Departure::Done;
+        if self.is_active {
             self.roster.leave(self.clock);
-            self.departure = Departure::Marked;
+            self.departure = Departure::Announced;
         }
     }
 
     /// Everything that this node ever consumed in bounded rows is in its log up to `version`, and it grants
     /// nothing any more: the will may be written. Called again while [`Escrow::awaits_release`].
-    pub fn handle_released(&mut self, version: u64, logs: &impl Logs) {
-        if self.departure != Departure::Marked {
+    pub fn handle_released(&mut self, version: u64, logs: &impl LogProgress) {
+        if self.departure != Departure::Announced {
             return;
         }
-        self.news = true;
-        let Some(heir) = self.sights.heir(None) else {
-            if !self.sights.expect_heir(&self.roster, self.clock) {
-                self.departure = Departure::Settled;
+        self.is_dirty = true;
+        let Some(successor) = self.members.successor(None) else {
+            if !self.members.expects_successor(&self.roster, self.clock) {
+                self.departure = Departure::Done;
             }
             return;
         };
@@ -338,56 +338,56 @@ impl Escrow {
             of_start.any(|window| window.end.plus(self.grace) > self.clock)
         };
         let has_rows = |replica: &ReplicaId| logs.has_rows(replica);
-        self.departure = match self.estate.bequeath(&heir, version, &taken, open, has_rows) {
-            Ok(()) => Departure::Bequeathed(heir),
+        self.departure = match self.handoff.bequeath(&successor, version, &taken, open, has_rows) {
+            Ok(()) => Departure::HandingOff(successor),
             // Too large to publish: what it would have saved is lost.
-            Err(_) => Departure::Settled,
+            Err(_) => Departure::Done,
         };
     }
 
     /// Whether this node waits for [`Escrow::handle_released`].
     #[must_use]
     pub fn awaits_release(&self) -> bool {
-        self.departure == Departure::Marked
+        self.departure == Departure::Announced
     }
 
     /// Whether this node may stop as far as its rights go: its heir owns them, or there is none.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.departure == Departure::Settled
+        self.departure == Departure::Done
     }
 
     /// Counts everybody in sight.
-    fn absorb(&mut self) {
-        self.news = true;
+    fn update_roster(&mut self) {
+        self.is_dirty = true;
         let now = self.clock;
-        self.sights.remember();
-        for sight in self.sights.others() {
-            if sight.has_left && !sight.is_marked() {
-                self.roster.handle_goodbye(&sight.replica, now);
+        self.members.record_announcements();
+        for info in self.members.others() {
+            if info.has_left && !info.is_leaving() {
+                self.roster.handle_goodbye(&info.replica, now);
                 continue;
             }
-            self.roster.handle_peer(&sight.replica, now);
-            if let Some(record) = &sight.roster {
-                self.roster.handle_record(&sight.replica, record, now);
+            self.roster.handle_peer(&info.replica, now);
+            if let Some(record) = &info.roster {
+                self.roster.handle_record(&info.replica, record, now);
             }
         }
-        for replica in self.sights.replaced() {
+        for replica in self.members.superseded() {
             self.roster.handle_goodbye(replica, now);
         }
-        let live = self.sights.live();
-        let members: Vec<ReplicaId> = self.roster.record().members.keys().cloned().collect();
-        for member in members.iter().filter(|member| **member != self.me) {
+        let live = self.members.live();
+        let ids: Vec<ReplicaId> = self.roster.record().members.keys().cloned().collect();
+        for member in ids.iter().filter(|member| **member != self.me) {
             self.roster.handle_liveness(member, live.contains(member), now);
         }
-        self.sights.forget_unknown(&self.roster);
+        self.members.forget_unknown(&self.roster);
         let dead = self.roster.dead().take(RosterRecord::ENTRIES_MAX);
-        let found = dead.filter_map(|member| Some((member.clone(), self.sights.address_of(member)?)));
+        let found = dead.filter_map(|member| Some((member.clone(), self.members.address_of(member)?)));
         self.roster.handle_addresses(found.collect(), now);
     }
 
     /// Lets go of what ended, and notes when the next window starts.
-    fn turn_windows(&mut self, logs: &impl Logs) {
+    fn rotate_windows(&mut self, logs: &impl LogProgress) {
         let mut open = Vec::new();
         let mut next = UnixMillis(u64::MAX);
         for period in &self.periods {
@@ -398,15 +398,15 @@ impl Escrow {
                 open.push(period.window_at(UnixMillis(window.start.0 - 1)).start);
             }
         }
-        self.next_turn = next;
+        self.next_window = next;
         self.roster.retain(&open, self.clock);
-        self.estate
+        self.handoff
             .retain(&open, self.clock, |replica| logs.has_rows(replica));
-        let sights = &self.sights;
-        self.estate.forget_executed(|leaver| sights.of(leaver).is_some());
+        let members = &self.members;
+        self.handoff.forget_executed(|leaver| members.get(leaver).is_some());
     }
 
-    fn take_shares(&mut self, outcome: &mut Outcome) {
+    fn take_shares(&mut self, outcome: &mut EscrowChanges) {
         let starts: BTreeSet<UnixMillis> = self
             .periods
             .iter()
@@ -419,7 +419,7 @@ impl Escrow {
             .collect();
         self.blocked.clear();
         for start in starts.difference(&decided) {
-            match self.take(*start) {
+            match self.take_share(*start) {
                 Ok(()) => {
                     self.decided_total += 1;
                     outcome.decided.push(*start);
@@ -431,53 +431,53 @@ impl Escrow {
         }
     }
 
-    fn take(&mut self, start: UnixMillis) -> Result<(), Blocked> {
-        self.decided_as_bounded(start)?;
+    fn take_share(&mut self, start: UnixMillis) -> Result<(), NoShareReason> {
+        self.check_modes(start)?;
         self.roster.take(start, self.clock).map(|_| ())
     }
 
     /// Whoever decides a window by another mode admits without rights: then nobody has a share of it. Where
     /// this node itself does so, only rules that say `bounded` themselves use the shares, and those say so
     /// everywhere.
-    fn decided_as_bounded(&self, start: UnixMillis) -> Result<(), Blocked> {
-        let announced = |member: &ReplicaId| self.sights.mode_of(member, start);
-        let own = if start > self.applied.from {
-            Some(self.applied.mode)
+    fn check_modes(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+        let announced = |member: &ReplicaId| self.members.mode_of(member, start);
+        let local = if start > self.applied_mode.from {
+            Some(self.applied_mode.mode)
         } else {
             announced(&self.me)
         };
-        if own.is_some_and(|mode| mode != SyncMode::Bounded) {
+        if local.is_some_and(|mode| mode != SyncMode::Bounded) {
             return Ok(());
         }
-        let members = self.roster.members_at(start);
-        let other = members
+        let ids = self.roster.members_at(start);
+        let other = ids
             .into_iter()
             .map(|member| (member, announced(member)))
             .find(|(_, mode)| *mode != Some(SyncMode::Bounded));
         match other {
             None => Ok(()),
-            Some((member, former)) if *member == self.me => Err(Blocked::Switched { former }),
-            Some((member, mode)) => Err(Blocked::OtherMode {
+            Some((member, former)) if *member == self.me => Err(NoShareReason::Switched { former }),
+            Some((member, mode)) => Err(NoShareReason::OtherMode {
                 member: member.clone(),
                 mode,
             }),
         }
     }
 
-    fn execute_wills(&mut self, logs: &impl Logs, outcome: &mut Outcome) {
-        self.will_pending = false;
-        for sight in self.sights.all() {
-            let Some(record) = sight.estate.as_deref() else {
+    fn accept_handoffs(&mut self, logs: &impl LogProgress, outcome: &mut EscrowChanges) {
+        self.handoff_pending = false;
+        for info in self.members.all() {
+            let Some(record) = info.estate.as_deref() else {
                 continue;
             };
-            match self.estate.execute(&sight.replica, record, |log| logs.held(log)) {
+            match self.handoff.execute(&info.replica, record, |log| logs.held(log)) {
                 Ok(true) => {
-                    let bequests = record.will.iter().flat_map(|will| &will.estate);
+                    let entries = record.will.iter().flat_map(|handoff| &handoff.estate);
                     outcome
                         .inherited
-                        .extend(bequests.map(|bequest| bequest.replica.clone()));
+                        .extend(entries.map(|entry| entry.replica.clone()));
                 }
-                Err(EstateError::Incomplete { .. }) => self.will_pending = true,
+                Err(HandoffError::Incomplete { .. }) => self.handoff_pending = true,
                 // Of all other reasons none passes by itself.
                 Ok(false) | Err(_) => {}
             }
@@ -489,28 +489,28 @@ impl Escrow {
     }
 
     /// Looks whether the heir has executed the will, and names another where it never can.
-    fn go_on_leaving(&mut self, logs: &impl Logs) {
-        let Departure::Bequeathed(heir) = &self.departure else {
+    fn advance_departure(&mut self, logs: &impl LogProgress) {
+        let Departure::HandingOff(successor) = &self.departure else {
             return;
         };
-        let heir = heir.clone();
-        self.estate.ease(|replica| logs.has_rows(replica));
-        let record = self.sights.of(&heir).and_then(|sight| sight.estate.clone());
+        let successor = successor.clone();
+        self.handoff.ease(|replica| logs.has_rows(replica));
+        let record = self.members.get(&successor).and_then(|info| info.estate.clone());
         let Some(record) = record else {
             return;
         };
-        if self.estate.is_executed(&record) {
-            self.departure = Departure::Settled;
+        if self.handoff.is_executed(&record) {
+            self.departure = Departure::Done;
             return;
         }
-        let other = self.sights.heir(Some(&heir));
+        let other = self.members.successor(Some(&successor));
         let revised = match &other {
-            Some(other) => self.estate.revise(&record, other),
+            Some(other) => self.handoff.revise(&record, other),
             None if record.will.is_some() => Ok(()),
-            None => Err(EstateError::Pending),
+            None => Err(HandoffError::Pending),
         };
         if revised.is_ok() {
-            self.departure = other.map_or(Departure::Settled, Departure::Bequeathed);
+            self.departure = other.map_or(Departure::Done, Departure::HandingOff);
         }
     }
 }

@@ -4,7 +4,7 @@ use weir_rules::{Period, Window};
 
 use super::super::roster::MemberStatus;
 use super::{Departure, Escrow};
-use crate::bounded::ineligibility::Blocked;
+use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
 /// Everything that an operator may ask about.
@@ -19,7 +19,7 @@ pub struct EscrowStatus {
     /// Those whose rights this node owns.
     pub inherited: Vec<ReplicaId>,
     /// The will of this node, and of those that named it heir.
-    pub wills: Vec<WillStatus>,
+    pub wills: Vec<HandoffStatus>,
 }
 
 /// The window in progress of one period.
@@ -32,12 +32,12 @@ pub struct PeriodStatus {
     /// Among how many members this node shares it; `None` while it has no share.
     pub divisor: Option<usize>,
     /// Why it has none.
-    pub blocked: Option<Blocked>,
+    pub blocked: Option<NoShareReason>,
 }
 
 /// One will.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WillStatus {
+pub struct HandoffStatus {
     /// Who leaves.
     pub leaver: ReplicaId,
     /// Who inherits.
@@ -48,7 +48,7 @@ pub struct WillStatus {
 
 /// Numbers for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct EscrowReading {
+pub struct EscrowStats {
     /// Members that did not depart, this node included.
     pub members: u64,
     /// Of them, those that are dead or do not list this node.
@@ -65,7 +65,7 @@ impl Escrow {
     /// Everything that an operator may ask about.
     #[must_use]
     pub fn status(&self) -> EscrowStatus {
-        if !self.involved {
+        if !self.is_active {
             return EscrowStatus {
                 involved: false,
                 members: Vec::new(),
@@ -82,32 +82,32 @@ impl Escrow {
                 .iter()
                 .map(|period| self.period_status(*period))
                 .collect(),
-            inherited: self.estate.inherited().cloned().collect(),
-            wills: self.wills().collect(),
+            inherited: self.handoff.inherited().cloned().collect(),
+            wills: self.handoffs().collect(),
         }
     }
 
     /// Numbers for metrics.
     #[must_use]
-    pub fn reading(&self) -> EscrowReading {
-        if !self.involved {
-            return EscrowReading::default();
+    pub fn reading(&self) -> EscrowStats {
+        if !self.is_active {
+            return EscrowStats::default();
         }
-        let mut reading = EscrowReading {
+        let mut stats = EscrowStats {
             shares_decided: self.decided_total,
             shares_blocked: self.blocked.len() as u64,
-            inherited: self.estate.inherited().count() as u64,
-            ..EscrowReading::default()
+            inherited: self.handoff.inherited().count() as u64,
+            ..EscrowStats::default()
         };
         for member in self
             .roster
             .members()
             .filter(|member| member.departed_until.is_none())
         {
-            reading.members += 1;
-            reading.members_missing += u64::from(member.dead_since.is_some() || !member.lists_me);
+            stats.members += 1;
+            stats.members_missing += u64::from(member.dead_since.is_some() || !member.lists_me);
         }
-        reading
+        stats
     }
 
     fn period_status(&self, period: Period) -> PeriodStatus {
@@ -122,20 +122,20 @@ impl Escrow {
         }
     }
 
-    fn wills(&self) -> impl Iterator<Item = WillStatus> {
-        let own = self.estate.record().will.as_ref().map(|will| WillStatus {
+    fn handoffs(&self) -> impl Iterator<Item = HandoffStatus> {
+        let local = self.handoff.record().will.as_ref().map(|handoff| HandoffStatus {
             leaver: self.me.clone(),
-            heir: will.heir.clone(),
-            executed: self.departure == Departure::Settled,
+            heir: handoff.heir.clone(),
+            executed: self.departure == Departure::Done,
         });
-        let others = self.sights.others().filter_map(|sight| {
-            let will = sight.estate.as_ref()?.will.as_ref()?;
-            (will.heir == self.me).then(|| WillStatus {
-                leaver: sight.replica.clone(),
+        let others = self.members.others().filter_map(|info| {
+            let handoff = info.estate.as_ref()?.will.as_ref()?;
+            (handoff.heir == self.me).then(|| HandoffStatus {
+                leaver: info.replica.clone(),
                 heir: self.me.clone(),
-                executed: self.estate.record().executed.contains(&sight.replica),
+                executed: self.handoff.record().executed.contains(&info.replica),
             })
         });
-        own.into_iter().chain(others)
+        local.into_iter().chain(others)
     }
 }

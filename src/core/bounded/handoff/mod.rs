@@ -12,19 +12,19 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use weir_rules::{KeyHash, UnixMillis, Window};
 
-use super::safety_rules::InForce;
-use super::share::{Membership, affinity};
+use super::safety_rules::ActiveRules;
+use super::share::{Membership, rendezvous_hash};
 use super::tokens::allowance;
 use crate::replica::ReplicaId;
 
 /// What a replica publishes of wills: its own, and whose it has executed. One atomic versioned record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct EstateRecord {
+pub struct HandoffRecord {
     /// Rises with every change within one generation of the owner.
     pub version: u64,
     /// The owner's will: it spends and grants nothing from now on, and inherits nothing more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub will: Option<Will>,
+    pub will: Option<Handoff>,
     /// Leavers whose wills the owner has executed: the acknowledgement that they wait for.
     #[serde(default)]
     pub executed: BTreeSet<ReplicaId>,
@@ -32,18 +32,18 @@ pub struct EstateRecord {
 
 /// Everything one leaver leaves to one heir.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Will {
+pub struct Handoff {
     /// Who inherits.
     pub heir: ReplicaId,
     /// The leaver itself, and whomever it inherited from.
-    pub estate: Vec<Bequest>,
+    pub estate: Vec<HandoffEntry>,
     /// The memberships that the bequests' shares are of, each once.
     pub memberships: Vec<Vec<ReplicaId>>,
 }
 
 /// What one replica had.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Bequest {
+pub struct HandoffEntry {
     /// Whose rows count.
     pub replica: ReplicaId,
     /// The last version of its log: everything it ever consumed or granted is in the log up to there.
@@ -54,7 +54,7 @@ pub struct Bequest {
 
 /// Why a will was not executed, written or replaced. Nothing changed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum EstateError {
+pub enum HandoffError {
     /// The record holds no will for this replica.
     #[error("no handoff names this node as its successor")]
     NoWill,
@@ -81,20 +81,20 @@ pub enum EstateError {
 
 /// What one replica owns beside its own rows, and to whom it leaves everything.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Estate {
+pub struct HandoffState {
     me: ReplicaId,
-    own: EstateRecord,
-    inherited: BTreeMap<ReplicaId, Inherited>,
-    rules: InForce,
+    local: HandoffRecord,
+    inherited: BTreeMap<ReplicaId, InheritedShares>,
+    rules: ActiveRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Inherited {
+struct InheritedShares {
     final_version: u64,
     shares: Vec<Arc<Membership>>,
 }
 
-impl EstateRecord {
+impl HandoffRecord {
     /// Longest text. With it a record fits one membership datagram; a larger will is not written, and
     /// what it would have saved is lost until its windows end.
     pub const BYTES_MAX: usize = 48 * 1024;
@@ -108,82 +108,82 @@ impl EstateRecord {
     /// Reads a record; fields it does not know are ignored.
     ///
     /// # Errors
-    /// [`EstateError::Malformed`] when it is too long or not of the expected form.
-    pub fn from_text(text: &str) -> Result<Self, EstateError> {
+    /// [`HandoffError::Malformed`] when it is too long or not of the expected form.
+    pub fn from_text(text: &str) -> Result<Self, HandoffError> {
         if text.len() > Self::BYTES_MAX {
-            return Err(EstateError::Malformed);
+            return Err(HandoffError::Malformed);
         }
-        serde_json::from_str(text).map_err(|_| EstateError::Malformed)
+        serde_json::from_str(text).map_err(|_| HandoffError::Malformed)
     }
 }
 
-impl Estate {
+impl HandoffState {
     /// Nothing inherited, no will.
     #[must_use]
     pub fn new(me: ReplicaId) -> Self {
         Self {
             me,
-            own: EstateRecord {
+            local: HandoffRecord {
                 version: 1,
-                ..EstateRecord::default()
+                ..HandoffRecord::default()
             },
             inherited: BTreeMap::new(),
-            rules: InForce::ALL,
+            rules: ActiveRules::ALL,
         }
     }
 
     /// The record to publish: its version has risen if it changed.
     #[must_use]
-    pub fn record(&self) -> &EstateRecord {
-        &self.own
+    pub fn record(&self) -> &HandoffRecord {
+        &self.local
     }
 
     /// Executes the will in the record of `leaver`. `held` gives the version of a replica's log below which
     /// nothing is missing. True when something was inherited: every row's allowance is to be computed anew
-    /// ([`Estate::allowance`]) before its part is spent. Executing a will again changes nothing.
+    /// ([`HandoffState::allowance`]) before its part is spent. Executing a will again changes nothing.
     ///
     /// # Errors
-    /// [`EstateError`]; `Incomplete` passes as the rows come in.
+    /// [`HandoffError`]; `Incomplete` passes as the rows come in.
     pub fn execute(
         &mut self,
         leaver: &ReplicaId,
-        record: &EstateRecord,
+        record: &HandoffRecord,
         held: impl Fn(&ReplicaId) -> u64,
-    ) -> Result<bool, EstateError> {
-        let will = record
+    ) -> Result<bool, HandoffError> {
+        let handoff = record
             .will
             .as_ref()
-            .filter(|will| will.heir == self.me)
-            .ok_or(EstateError::NoWill)?;
-        if self.own.executed.contains(leaver) {
+            .filter(|handoff| handoff.heir == self.me)
+            .ok_or(HandoffError::NoWill)?;
+        if self.local.executed.contains(leaver) {
             return Ok(false);
         }
-        if self.own.will.is_some() {
-            return Err(EstateError::Bequeathed);
+        if self.local.will.is_some() {
+            return Err(HandoffError::Bequeathed);
         }
-        let estate = will.read().ok_or(EstateError::Malformed)?;
-        if !estate.contains_key(leaver) || estate.contains_key(&self.me) {
-            return Err(EstateError::Malformed);
+        let entries = handoff.entries().ok_or(HandoffError::Malformed)?;
+        if !entries.contains_key(leaver) || entries.contains_key(&self.me) {
+            return Err(HandoffError::Malformed);
         }
-        for (replica, part) in &estate {
+        for (replica, part) in &entries {
             let (held, needed) = (held(replica), part.final_version);
-            if held < needed && self.rules.get().complete {
-                return Err(EstateError::Incomplete {
+            if held < needed && self.rules.get().wait_for_log {
+                return Err(HandoffError::Incomplete {
                     replica: replica.clone(),
                     held,
                     needed,
                 });
             }
         }
-        for (replica, part) in estate {
+        for (replica, part) in entries {
             self.inherited.entry(replica).or_insert(part);
         }
-        self.own.executed.insert(leaver.clone());
-        self.own.version += 1;
+        self.local.executed.insert(leaver.clone());
+        self.local.version += 1;
         Ok(true)
     }
 
-    /// Leaves everything to `heir`. From now on this replica must neither admit nor grant in bounded rows,
+    /// Leaves everything to `choose_successor`. From now on this replica must neither admit nor grant in bounded rows,
     /// and `final_version` must be the end of its log with every such row released. `taken` are the
     /// memberships that it took shares under.
     ///
@@ -193,26 +193,26 @@ impl Estate {
     /// remember any more.
     ///
     /// # Errors
-    /// [`EstateError::Bequeathed`] when there is a will already, [`EstateError::Malformed`] when it would be
+    /// [`HandoffError::Bequeathed`] when there is a will already, [`HandoffError::Malformed`] when it would be
     /// too large to publish.
     pub fn bequeath<'a>(
         &mut self,
-        heir: &ReplicaId,
+        successor: &ReplicaId,
         final_version: u64,
         taken: impl IntoIterator<Item = &'a Arc<Membership>>,
         is_open: impl Fn(UnixMillis) -> bool,
         has_rows: impl Fn(&ReplicaId) -> bool,
-    ) -> Result<(), EstateError> {
-        if self.own.will.is_some() {
-            return Err(EstateError::Bequeathed);
+    ) -> Result<(), HandoffError> {
+        if self.local.will.is_some() {
+            return Err(HandoffError::Bequeathed);
         }
-        let mut will = Will {
-            heir: heir.clone(),
+        let mut handoff = Handoff {
+            heir: successor.clone(),
             estate: Vec::new(),
             memberships: Vec::new(),
         };
         let open = |membership: &&'a Arc<Membership>| is_open(membership.start());
-        will.add(&self.me, final_version, taken.into_iter().filter(open));
+        handoff.add(&self.me, final_version, taken.into_iter().filter(open));
         for (replica, part) in &self.inherited {
             let mut shares = part
                 .shares
@@ -221,60 +221,60 @@ impl Estate {
                 .peekable();
             match (has_rows(replica), shares.peek()) {
                 (false, None) => {}
-                (false, Some(_)) => will.add(replica, 0, shares),
-                (true, _) => will.add(replica, part.final_version, shares),
+                (false, Some(_)) => handoff.add(replica, 0, shares),
+                (true, _) => handoff.add(replica, part.final_version, shares),
             }
         }
-        let record = EstateRecord {
-            will: Some(will),
-            version: self.own.version + 1,
-            ..self.own.clone()
+        let record = HandoffRecord {
+            will: Some(handoff),
+            version: self.local.version + 1,
+            ..self.local.clone()
         };
-        if record.to_text().len() > EstateRecord::BYTES_MAX {
-            return Err(EstateError::Malformed);
+        if record.to_text().len() > HandoffRecord::BYTES_MAX {
+            return Err(HandoffError::Malformed);
         }
-        self.own = record;
+        self.local = record;
         Ok(())
     }
 
     /// Rows of those whom the will names may end while the heir still waits for their logs: once this replica
     /// `has_rows` of one no more, the heir need not hold that log.
     pub fn ease(&mut self, has_rows: impl Fn(&ReplicaId) -> bool) {
-        let Some(will) = &mut self.own.will else {
+        let Some(handoff) = &mut self.local.will else {
             return;
         };
-        let mut eased = false;
-        for bequest in &mut will.estate {
-            if bequest.replica != self.me && bequest.final_version > 0 && !has_rows(&bequest.replica) {
-                bequest.final_version = 0;
-                eased = true;
+        let mut is_changed = false;
+        for entry in &mut handoff.estate {
+            if entry.replica != self.me && entry.final_version > 0 && !has_rows(&entry.replica) {
+                entry.final_version = 0;
+                is_changed = true;
             }
         }
-        self.own.version += u64::from(eased);
+        self.local.version += u64::from(is_changed);
     }
 
     /// Names another heir, because the first, by its own record, leaves without having executed this will
     /// and so never can. An heir that is only silent may have executed it: then the will stands.
     ///
     /// # Errors
-    /// [`EstateError::NoWill`] without one, [`EstateError::Pending`] while the first heir may own it.
-    pub fn revise(&mut self, first: &EstateRecord, heir: &ReplicaId) -> Result<(), EstateError> {
-        let barred = first.will.is_some() && !first.executed.contains(&self.me);
-        let barred = barred || !self.rules.get().revision;
-        let will = self.own.will.as_mut().ok_or(EstateError::NoWill)?;
-        if !barred {
-            return Err(EstateError::Pending);
+    /// [`HandoffError::NoWill`] without one, [`HandoffError::Pending`] while the first heir may own it.
+    pub fn revise(&mut self, first: &HandoffRecord, successor: &ReplicaId) -> Result<(), HandoffError> {
+        let is_safe = first.will.is_some() && !first.executed.contains(&self.me);
+        let is_safe = is_safe || !self.rules.get().safe_redirect;
+        let handoff = self.local.will.as_mut().ok_or(HandoffError::NoWill)?;
+        if !is_safe {
+            return Err(HandoffError::Pending);
         }
-        will.heir = heir.clone();
-        self.own.version += 1;
+        handoff.heir = successor.clone();
+        self.local.version += 1;
         Ok(())
     }
 
     /// Whether the leaver may stop: its heir's record acknowledges the will. Until then only the leaver is
     /// sure to hold its own rows.
     #[must_use]
-    pub fn is_executed(&self, heir: &EstateRecord) -> bool {
-        heir.executed.contains(&self.me) || !self.rules.get().acknowledgement
+    pub fn is_executed(&self, successor: &HandoffRecord) -> bool {
+        successor.executed.contains(&self.me) || !self.rules.get().wait_for_ack
     }
 
     /// The memberships whose shares were inherited.
@@ -322,22 +322,22 @@ impl Estate {
     /// Forgets the acknowledgements of leavers that are not `known` any more and of whom nothing inherited is
     /// left: nobody waits for them, and if such a will came back, it would give nothing.
     pub fn forget_executed(&mut self, known: impl Fn(&ReplicaId) -> bool) {
-        let before = self.own.executed.len();
+        let before = self.local.executed.len();
         let inherited = &self.inherited;
-        self.own
+        self.local
             .executed
             .retain(|leaver| known(leaver) || inherited.contains_key(leaver));
-        self.own.version += u64::from(self.own.executed.len() != before);
+        self.local.version += u64::from(self.local.executed.len() != before);
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<InForce>) -> Self {
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
         self.rules = rules.into();
         self
     }
 }
 
-impl Will {
+impl Handoff {
     fn add<'a>(
         &mut self,
         replica: &ReplicaId,
@@ -354,7 +354,7 @@ impl Will {
             (membership.start(), index)
         });
         let shares = shares.collect();
-        self.estate.push(Bequest {
+        self.estate.push(HandoffEntry {
             replica: replica.clone(),
             final_version,
             shares,
@@ -363,36 +363,36 @@ impl Will {
 
     /// The estate by replica; `None` where an index points nowhere, a holder is no member of what it took
     /// a share of, or somebody is named twice.
-    fn read(&self) -> Option<BTreeMap<ReplicaId, Inherited>> {
-        let mut estate = BTreeMap::new();
-        for bequest in &self.estate {
+    fn entries(&self) -> Option<BTreeMap<ReplicaId, InheritedShares>> {
+        let mut entries = BTreeMap::new();
+        for entry in &self.estate {
             let share = |(start, index): &(UnixMillis, usize)| {
                 let members = self.memberships.get(*index)?.iter().cloned();
-                Membership::try_new(*start, &bequest.replica, members).map(Arc::new)
+                Membership::try_new(*start, &entry.replica, members).map(Arc::new)
             };
-            let shares = bequest.shares.iter().map(share).collect::<Option<_>>()?;
-            let part = Inherited {
-                final_version: bequest.final_version,
+            let shares = entry.shares.iter().map(share).collect::<Option<_>>()?;
+            let part = InheritedShares {
+                final_version: entry.final_version,
                 shares,
             };
-            if estate.insert(bequest.replica.clone(), part).is_some() {
+            if entries.insert(entry.replica.clone(), part).is_some() {
                 return None;
             }
         }
-        Some(estate)
+        Some(entries)
     }
 }
 
 /// Who inherits from `leaver`: of the candidates (live, without a will, not leaving) the one of
 /// highest rendezvous hash, so that leavers spread over the others.
-pub fn heir<'a>(
+pub fn choose_successor<'a>(
     leaver: &ReplicaId,
     candidates: impl IntoIterator<Item = &'a ReplicaId>,
 ) -> Option<&'a ReplicaId> {
     let others = candidates
         .into_iter()
         .filter(|candidate| candidate.node != leaver.node);
-    others.max_by_key(|candidate| (affinity(leaver, candidate), *candidate))
+    others.max_by_key(|candidate| (rendezvous_hash(leaver, candidate), *candidate))
 }
 
 #[cfg(test)]

@@ -18,22 +18,22 @@ fn replica(node: &str) -> ReplicaId {
     }
 }
 
-fn taken(holder: &str) -> Arc<Membership> {
+fn membership(holder: &str) -> Arc<Membership> {
     let members = ["a", "b", "c"].map(replica);
     Arc::new(Membership::try_new(WINDOW.start, &replica(holder), members).unwrap())
 }
 
-fn estate(node: &str) -> Estate {
-    Estate::new(replica(node))
+fn state(node: &str) -> HandoffState {
+    HandoffState::new(replica(node))
 }
 
 #[test]
-fn wills_chain_and_the_last_heir_owns_what_nobody_consumed() {
-    let (mut a, mut b, mut c) = (estate("a"), estate("b"), estate("c"));
-    a.bequeath(&replica("b"), 5, [&taken("a")], |_| true, |_| true)
+fn handoffs_chain_and_the_last_successor_owns_the_unspent_tokens() {
+    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert!(!a.is_executed(b.record()));
-    let incomplete = EstateError::Incomplete {
+    let incomplete = HandoffError::Incomplete {
         replica: replica("a"),
         held: 4,
         needed: 5,
@@ -47,23 +47,23 @@ fn wills_chain_and_the_last_heir_owns_what_nobody_consumed() {
     let received = |id: &ReplicaId| if *id == replica("a") { 2 } else { 0 };
     let consumed = |id: &ReplicaId| if *id == replica("a") { 4 } else { 1 };
     assert_eq!(
-        b.allowance(row, Some(&taken("b")), received, consumed),
+        b.allowance(row, Some(&membership("b")), received, consumed),
         4 + 4 + 2 - 4
     );
-    b.bequeath(&replica("c"), 9, [&taken("b")], |_| true, |_| true)
+    b.bequeath(&replica("c"), 9, [&membership("b")], |_| true, |_| true)
         .unwrap();
     let text = b.record().to_text();
-    let record = EstateRecord::from_text(&text).unwrap();
+    let record = HandoffRecord::from_text(&text).unwrap();
     assert_eq!(&record, b.record());
     // The whole chain's rows must be held, not only those of the last leaver.
     let held = |id: &ReplicaId| if *id == replica("b") { 9 } else { 4 };
     assert!(matches!(
         c.execute(&replica("b"), &record, held),
-        Err(EstateError::Incomplete { .. })
+        Err(HandoffError::Incomplete { .. })
     ));
     assert_eq!(c.execute(&replica("b"), &record, |_| 9), Ok(true));
     assert_eq!(
-        c.allowance(row, Some(&taken("c")), received, consumed),
+        c.allowance(row, Some(&membership("c")), received, consumed),
         12 + 2 - 4 - 1
     );
     c.retain(&[], WINDOW.end, |id| *id == replica("b"));
@@ -72,81 +72,81 @@ fn wills_chain_and_the_last_heir_owns_what_nobody_consumed() {
 }
 
 #[test]
-fn a_will_is_revised_only_when_its_heir_left_without_executing_it() {
-    let (mut a, mut b, mut c) = (estate("a"), estate("b"), estate("c"));
-    a.bequeath(&replica("b"), 5, [&taken("a")], |_| true, |_| true)
+fn a_handoff_is_redirected_only_if_its_successor_left_without_accepting_it() {
+    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert_eq!(
         a.bequeath(&replica("c"), 5, [], |_| true, |_| true),
-        Err(EstateError::Bequeathed)
+        Err(HandoffError::Bequeathed)
     );
-    assert_eq!(a.revise(b.record(), &replica("c")), Err(EstateError::Pending));
+    assert_eq!(a.revise(b.record(), &replica("c")), Err(HandoffError::Pending));
     let first = a.record().clone();
-    b.bequeath(&replica("a"), 5, [&taken("b")], |_| true, |_| true)
+    b.bequeath(&replica("a"), 5, [&membership("b")], |_| true, |_| true)
         .unwrap();
     assert_eq!(
         a.execute(&replica("b"), b.record(), |_| 9),
-        Err(EstateError::Bequeathed)
+        Err(HandoffError::Bequeathed)
     );
     a.revise(b.record(), &replica("c")).unwrap();
     assert_eq!(
         b.execute(&replica("a"), &first, |_| 9),
-        Err(EstateError::Bequeathed)
+        Err(HandoffError::Bequeathed)
     );
-    assert_eq!(c.execute(&replica("a"), &first, |_| 9), Err(EstateError::NoWill));
+    assert_eq!(c.execute(&replica("a"), &first, |_| 9), Err(HandoffError::NoWill));
     assert_eq!(c.execute(&replica("a"), a.record(), |_| 9), Ok(true));
     assert_eq!(
-        estate("d").revise(b.record(), &replica("c")),
-        Err(EstateError::NoWill)
+        state("d").revise(b.record(), &replica("c")),
+        Err(HandoffError::NoWill)
     );
 }
 
 #[test]
-fn wills_that_contradict_themselves_are_refused_whole() {
-    let mut a = estate("a");
-    a.bequeath(&replica("b"), 5, [&taken("a")], |_| true, |_| true)
+fn inconsistent_handoffs_are_rejected() {
+    let mut a = state("a");
+    a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     let good = a.record().clone();
-    let spoil = |change: fn(&mut Will)| {
+    let spoil = |change: fn(&mut Handoff)| {
         let mut record = good.clone();
         record.will.as_mut().map(change).unwrap();
-        let mut b = estate("b");
+        let mut b = state("b");
         let refused = b.execute(&replica("a"), &record, |_| u64::MAX);
-        assert_eq!(b, estate("b"));
+        assert_eq!(b, state("b"));
         refused
     };
-    let malformed = Err(EstateError::Malformed);
+    let malformed = Err(HandoffError::Malformed);
     assert_eq!(spoil(|will| will.estate[0].shares[0].1 = 1), malformed);
     assert_eq!(spoil(|will| will.estate.push(will.estate[0].clone())), malformed);
     assert_eq!(spoil(|will| will.estate.clear()), malformed);
     assert_eq!(spoil(|will| will.memberships[0].clear()), malformed);
     assert_eq!(spoil(|will| will.estate[0].replica = replica("b")), malformed);
-    assert_eq!(spoil(|will| will.heir = replica("c")), Err(EstateError::NoWill));
-    assert!(EstateRecord::from_text(&" ".repeat(EstateRecord::BYTES_MAX + 1)).is_err());
+    assert_eq!(spoil(|will| will.heir = replica("c")), Err(HandoffError::NoWill));
+    assert!(HandoffRecord::from_text(&" ".repeat(HandoffRecord::BYTES_MAX + 1)).is_err());
 }
 
 #[test]
-fn leavers_spread_over_heirs_and_never_choose_their_own_node() {
+fn handoffs_spread_over_other_nodes() {
     let nodes: Vec<ReplicaId> = (0..10).map(|n| replica(&format!("n{n}"))).collect();
     let heirs: std::collections::BTreeSet<_> =
-        nodes.iter().filter_map(|leaver| heir(leaver, &nodes)).collect();
+        nodes.iter().filter_map(|leaver| choose_successor(leaver, &nodes)).collect();
     assert!(heirs.len() >= 4, "{heirs:?}");
-    assert!(nodes.iter().all(|leaver| heir(leaver, &nodes) != Some(leaver)));
-    assert_eq!(heir(&nodes[0], [&nodes[0]]), None);
+    assert!(nodes.iter().all(|leaver| choose_successor(leaver, &nodes) != Some(leaver)));
+    assert_eq!(choose_successor(&nodes[0], [&nodes[0]]), None);
 }
 
 #[test]
-fn a_will_names_what_may_still_be_spent_and_asks_for_no_log_that_nobody_remembers() {
-    let (mut a, mut b, mut c) = (estate("a"), estate("b"), estate("c"));
-    a.bequeath(&replica("b"), 5, [&taken("a")], |_| true, |_| true)
+fn a_handoff_omits_expired_shares_and_logs() {
+    let (mut a, mut b, mut c) = (state("a"), state("b"), state("c"));
+    a.bequeath(&replica("b"), 5, [&membership("a")], |_| true, |_| true)
         .unwrap();
     assert_eq!(b.execute(&replica("a"), a.record(), |_| 5), Ok(true));
-    let named = |b: &Estate, is_open: bool, has_rows: bool| {
+    let named = |b: &HandoffState, is_open: bool, has_rows: bool| {
         let mut b = b.clone();
-        b.bequeath(&replica("c"), 9, [&taken("b")], |_| is_open, |_| has_rows)
+        b.bequeath(&replica("c"), 9, [&membership("b")], |_| is_open, |_| has_rows)
             .unwrap();
-        let estate = b.record().will.as_ref().unwrap().estate.iter();
-        let named = estate.map(|part| (part.replica.clone(), part.final_version, part.shares.len()));
+        let state = b.record().will.as_ref().unwrap().estate.iter();
+        let named = state.map(|part| (part.replica.clone(), part.final_version, part.shares.len()));
         named.collect::<Vec<_>>()
     };
     let (of_a, of_b) = (replica("a"), replica("b"));
@@ -157,7 +157,7 @@ fn a_will_names_what_may_still_be_spent_and_asks_for_no_log_that_nobody_remember
     assert_eq!(named(&b, false, true), [part(&of_b, 9, 0), part(&of_a, 5, 0)]);
     assert_eq!(named(&b, false, false), [part(&of_b, 9, 0)]);
     // Its rows end while the heir waits for its log.
-    b.bequeath(&replica("c"), 9, [&taken("b")], |_| true, |_| true)
+    b.bequeath(&replica("c"), 9, [&membership("b")], |_| true, |_| true)
         .unwrap();
     let held = |id: &ReplicaId| if *id == of_b { 9 } else { 0 };
     assert!(c.execute(&of_b, b.record(), held).is_err());

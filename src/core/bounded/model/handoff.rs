@@ -1,4 +1,4 @@
-//! Who inherits: the real [`Estate`] of three or four replicas that share one row, with leaves, chained
+//! Who inherits: the real [`HandoffState`] of three or four replicas that share one row, with leaves, chained
 //! wills, revised wills and crashes.
 
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use stateright::{Model, Property};
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::Membership;
-use super::{Part, holds, violates};
-use crate::bounded::handoff::{Estate, EstateRecord};
-use crate::bounded::safety_rules::Rules;
+use super::{Shared, assert_holds, assert_violates};
+use crate::bounded::handoff::{HandoffState, HandoffRecord};
+use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 
 const SAFE: &str = "never more than the limit is admitted";
-const KEPT: &str = "who left in order left an heir that owns its rights";
+const CONSERVED: &str = "who left in order left an heir that owns its rights";
 
 const WINDOW: Window = Window {
     start: UnixMillis(1000),
@@ -22,18 +22,18 @@ const WINDOW: Window = Window {
 const KEY: KeyHash = KeyHash(5);
 
 #[derive(Clone, Debug)]
-struct Wills {
+struct HandoffModel {
     replicas: usize,
     limit: u64,
     leaves: usize,
     crashes: usize,
     revisions: usize,
-    rules: Rules,
+    rules: SafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    replicas: Vec<Part<Replica>>,
+    replicas: Vec<Shared<Replica>>,
     leaves: usize,
     crashes: usize,
     revisions: usize,
@@ -41,14 +41,14 @@ struct State {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Replica {
-    estate: Estate,
+    handoff: HandoffState,
     phase: Phase,
     /// Hits admitted: one row, so also the version of its log.
     consumed: u64,
     /// Up to where it holds each replica's log.
-    held: Vec<u64>,
+    log_versions: Vec<u64>,
     /// Every record it published.
-    published: Vec<EstateRecord>,
+    published: Vec<HandoffRecord>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -62,24 +62,24 @@ enum Phase {
 enum Action {
     Admit(usize),
     /// Rows of a log, up to a version, from whoever holds them.
-    Rows {
+    Replicate {
         to: usize,
-        of: usize,
+        log: usize,
         version: u64,
     },
     Leave {
         leaver: usize,
-        heir: usize,
+        successor: usize,
     },
-    Execute {
-        heir: usize,
+    Accept {
+        successor: usize,
         leaver: usize,
         record: usize,
     },
-    Revise {
+    Redirect {
         leaver: usize,
         record: usize,
-        heir: usize,
+        successor: usize,
     },
     Exit {
         leaver: usize,
@@ -97,18 +97,18 @@ fn id(replica: usize) -> ReplicaId {
 }
 
 impl Replica {
-    fn bequeathed(&self) -> bool {
-        self.estate.record().will.is_some()
+    fn has_handoff(&self) -> bool {
+        self.handoff.record().will.is_some()
     }
 
     fn publish(&mut self) {
-        if self.published.last() != Some(self.estate.record()) {
-            self.published.push(self.estate.record().clone());
+        if self.published.last() != Some(self.handoff.record()) {
+            self.published.push(self.handoff.record().clone());
         }
     }
 }
 
-impl Wills {
+impl HandoffModel {
     fn membership(&self, holder: usize) -> Arc<Membership> {
         let members = (0..self.replicas).map(id);
         Membership::try_new(WINDOW.start, &id(holder), members)
@@ -116,27 +116,27 @@ impl Wills {
             .expect("a member")
     }
 
-    fn left(&self, state: &State, at: usize) -> u64 {
+    fn remaining(&self, state: &State, at: usize) -> u64 {
         let replica = &state.replicas[at];
         let consumed = |other: &ReplicaId| {
             let index = (0..self.replicas).find(|index| id(*index) == *other);
-            index.map_or(0, |index| replica.held[index])
+            index.map_or(0, |index| replica.log_versions[index])
         };
         let row = (self.limit, KEY, WINDOW);
         let allowance = replica
-            .estate
+            .handoff
             .allowance(row, Some(&self.membership(at)), |_| 0, consumed);
         allowance.saturating_sub(replica.consumed)
     }
 
-    fn running(&self, state: &State, at: usize, actions: &mut Vec<Action>) {
+    fn add_actions(&self, state: &State, at: usize, actions: &mut Vec<Action>) {
         let replica = &state.replicas[at];
         let others = || (0..self.replicas).filter(move |other| *other != at);
-        if !replica.bequeathed() && self.left(state, at) > 0 {
+        if !replica.has_handoff() && self.remaining(state, at) > 0 {
             actions.push(Action::Admit(at));
         }
-        if !replica.bequeathed() && state.leaves < self.leaves {
-            actions.extend(others().map(|heir| Action::Leave { leaver: at, heir }));
+        if !replica.has_handoff() && state.leaves < self.leaves {
+            actions.extend(others().map(|successor| Action::Leave { leaver: at, successor }));
         }
         if state.crashes < self.crashes {
             actions.push(Action::Crash(at));
@@ -144,26 +144,26 @@ impl Wills {
         for other in others() {
             let relayed = others().filter(|third| state.replicas[*third].phase == Phase::Running);
             let newest = relayed
-                .map(|third| state.replicas[third].held[other])
+                .map(|third| state.replicas[third].log_versions[other])
                 .max()
                 .unwrap_or(0);
-            let versions = replica.held[other] + 1..=newest;
-            actions.extend(versions.map(|version| Action::Rows {
+            let versions = replica.log_versions[other] + 1..=newest;
+            actions.extend(versions.map(|version| Action::Replicate {
                 to: at,
-                of: other,
+                log: other,
                 version,
             }));
             for (record, published) in state.replicas[other].published.iter().enumerate() {
                 if published.will.is_some() {
-                    actions.push(Action::Execute {
-                        heir: at,
+                    actions.push(Action::Accept {
+                        successor: at,
                         leaver: other,
                         record,
                     });
                 }
-                if replica.bequeathed()
+                if replica.has_handoff()
                     && replica
-                        .estate
+                        .handoff
                         .record()
                         .will
                         .as_ref()
@@ -171,11 +171,11 @@ impl Wills {
                 {
                     actions.push(Action::Exit { leaver: at, record });
                     if state.revisions < self.revisions {
-                        let heirs = others().filter(|heir| *heir != other);
-                        actions.extend(heirs.map(|heir| Action::Revise {
+                        let heirs = others().filter(|successor| *successor != other);
+                        actions.extend(heirs.map(|successor| Action::Redirect {
                             leaver: at,
                             record,
-                            heir,
+                            successor,
                         }));
                     }
                 }
@@ -184,20 +184,20 @@ impl Wills {
     }
 }
 
-impl Model for Wills {
+impl Model for HandoffModel {
     type State = State;
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
         let replica = |at: usize| {
-            let estate = Estate::new(id(at)).with_rules(self.rules);
-            let published = vec![estate.record().clone()];
-            let held = vec![0; self.replicas];
-            Part::new(Replica {
-                estate,
+            let handoff = HandoffState::new(id(at)).with_rules(self.rules);
+            let published = vec![handoff.record().clone()];
+            let log_versions = vec![0; self.replicas];
+            Shared::new(Replica {
+                handoff,
                 phase: Phase::Running,
                 consumed: 0,
-                held,
+                log_versions,
                 published,
             })
         };
@@ -212,7 +212,7 @@ impl Model for Wills {
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         for at in (0..self.replicas).filter(|at| state.replicas[*at].phase == Phase::Running) {
-            self.running(state, at, actions);
+            self.add_actions(state, at, actions);
         }
     }
 
@@ -221,53 +221,53 @@ impl Model for Wills {
         match action {
             Action::Admit(at) => state.replicas[at].change(|replica| {
                 replica.consumed += 1;
-                replica.held[at] += 1;
+                replica.log_versions[at] += 1;
             }),
-            Action::Rows { to, of, version } => {
-                state.replicas[to].change(|replica| replica.held[of] = version);
+            Action::Replicate { to, log, version } => {
+                state.replicas[to].change(|replica| replica.log_versions[log] = version);
             }
-            Action::Leave { leaver, heir } => {
+            Action::Leave { leaver, successor } => {
                 state.leaves += 1;
                 let taken = self.membership(leaver);
                 state.replicas[leaver].change(|replica| {
                     let end = replica.consumed;
                     replica
-                        .estate
-                        .bequeath(&id(heir), end, [&taken], |_| true, |_| true)
+                        .handoff
+                        .bequeath(&id(successor), end, [&taken], |_| true, |_| true)
                         .ok()?;
                     replica.publish();
                     Some(())
                 })?;
             }
-            Action::Execute { heir, leaver, record } => {
+            Action::Accept { successor, leaver, record } => {
                 let record = last.replicas[leaver].published[record].clone();
-                state.replicas[heir].change(|replica| {
-                    let held = |other: &ReplicaId| {
+                state.replicas[successor].change(|replica| {
+                    let log_versions = |other: &ReplicaId| {
                         let index = (0..self.replicas).find(|index| id(*index) == *other);
-                        index.map_or(0, |index| replica.held[index])
+                        index.map_or(0, |index| replica.log_versions[index])
                     };
-                    replica.estate.execute(&id(leaver), &record, held).ok()?;
+                    replica.handoff.execute(&id(leaver), &record, log_versions).ok()?;
                     replica.publish();
                     Some(())
                 })?;
             }
-            Action::Revise { leaver, record, heir } => {
+            Action::Redirect { leaver, record, successor } => {
                 state.revisions += 1;
-                let first = &last.replicas[leaver].estate.record().will.as_ref()?.heir;
+                let first = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
                 let first = (0..self.replicas).find(|index| id(*index) == *first)?;
                 let record = &last.replicas[first].published[record];
                 state.replicas[leaver].change(|replica| {
-                    replica.estate.revise(record, &id(heir)).ok()?;
+                    replica.handoff.revise(record, &id(successor)).ok()?;
                     replica.publish();
                     Some(())
                 })?;
             }
             Action::Exit { leaver, record } => {
-                let heir = &last.replicas[leaver].estate.record().will.as_ref()?.heir;
-                let heir = (0..self.replicas).find(|index| id(*index) == *heir)?;
+                let successor = &last.replicas[leaver].handoff.record().will.as_ref()?.heir;
+                let successor = (0..self.replicas).find(|index| id(*index) == *successor)?;
                 if !last.replicas[leaver]
-                    .estate
-                    .is_executed(&last.replicas[heir].published[record])
+                    .handoff
+                    .is_executed(&last.replicas[successor].published[record])
                 {
                     return None;
                 }
@@ -284,9 +284,9 @@ impl Model for Wills {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(SAFE, |model: &Self, state: &State| total(state) <= model.limit),
-            Property::always(KEPT, |_, state: &State| {
+            Property::always(CONSERVED, |_, state: &State| {
                 let owned = |leaver: usize| {
-                    let executed = |heir: &Part<Replica>| heir.estate.record().executed.contains(&id(leaver));
+                    let executed = |successor: &Shared<Replica>| successor.handoff.record().executed.contains(&id(leaver));
                     state.replicas.iter().any(executed)
                 };
                 let exited = |at: &usize| state.replicas[*at].phase == Phase::Exited;
@@ -310,69 +310,69 @@ fn total(state: &State) -> u64 {
     state.replicas.iter().map(|replica| replica.consumed).sum()
 }
 
-fn wills(replicas: usize, leaves: usize) -> Wills {
-    Wills {
+fn model(replicas: usize, leaves: usize) -> HandoffModel {
+    HandoffModel {
         replicas,
         limit: 3,
         leaves,
         crashes: 0,
         revisions: 0,
-        rules: Rules::ALL,
+        rules: SafetyRules::ALL,
     }
 }
 
 #[test]
-fn wills_never_double_a_right_and_never_lose_one_of_who_leaves_in_order() {
-    holds("one leaves", &wills(3, 1));
-    holds("two leave, chained", &wills(3, 2));
-    holds(
+fn graceful_handoffs_never_duplicate_or_lose_tokens() {
+    assert_holds("one leaves", &model(3, 1));
+    assert_holds("two leave, chained", &model(3, 2));
+    assert_holds(
         "two leave, one revises, one crashes",
-        &Wills {
+        &HandoffModel {
             revisions: 1,
             crashes: 1,
-            ..wills(3, 2)
+            ..model(3, 2)
         },
     );
-    holds(
+    assert_holds(
         "four replicas",
-        &Wills {
+        &HandoffModel {
             limit: 4,
-            ..wills(4, 2)
+            ..model(4, 2)
         },
     );
 }
 
 #[test]
 fn without_the_rows_an_heir_spends_what_the_leaver_spent() {
-    let rules = Rules {
-        complete: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        wait_for_log: false,
+        ..SafetyRules::ALL
     };
-    violates("no completeness", SAFE, Wills { rules, ..wills(2, 1) });
+    assert_violates("no completeness", SAFE, HandoffModel { rules, ..model(2, 1) });
 }
 
 #[test]
 fn without_the_acknowledgement_a_leaver_exits_with_rights_that_nobody_owns() {
-    let rules = Rules {
-        acknowledgement: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        wait_for_ack: false,
+        ..SafetyRules::ALL
     };
-    violates("no acknowledgement", KEPT, Wills { rules, ..wills(2, 1) });
+    assert_violates("no acknowledgement", CONSERVED, HandoffModel { rules, ..model(2, 1) });
 }
 
 #[test]
 fn without_the_guard_a_revised_will_has_two_heirs() {
-    let rules = Rules {
-        revision: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        safe_redirect: false,
+        ..SafetyRules::ALL
     };
-    violates(
+    assert_violates(
         "no guard on revision",
         SAFE,
-        Wills {
+        HandoffModel {
             revisions: 1,
             rules,
-            ..wills(3, 1)
+            ..model(3, 1)
         },
     );
 }

@@ -24,19 +24,19 @@ use rand::{Rng as _, SeedableRng as _};
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
 /// States generated per scenario in an ordinary test run.
-const STATES: usize = 80_000;
+const STATES_MAX: usize = 80_000;
 
 /// Longest random walk, in steps.
-const WALK_MAX: usize = 400;
+const WALK_STEPS_MAX: usize = 400;
 
 /// A part of a state that most steps share: cloned by reference, and hashed once.
 #[derive(Clone, Debug)]
-struct Part<T> {
+struct Shared<T> {
     value: Arc<T>,
     hash: u64,
 }
 
-impl<T: Hash> Part<T> {
+impl<T: Hash> Shared<T> {
     fn new(value: T) -> Self {
         let mut hasher = siphasher::sip::SipHasher13::new();
         value.hash(&mut hasher);
@@ -47,7 +47,7 @@ impl<T: Hash> Part<T> {
     }
 }
 
-impl<T: Clone + Hash> Part<T> {
+impl<T: Clone + Hash> Shared<T> {
     fn change<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
         let mut value = (*self.value).clone();
         let result = change(&mut value);
@@ -56,36 +56,36 @@ impl<T: Clone + Hash> Part<T> {
     }
 }
 
-impl<T> Deref for Part<T> {
+impl<T> Deref for Shared<T> {
     type Target = T;
     fn deref(&self) -> &T {
         &self.value
     }
 }
 
-impl<T> Hash for Part<T> {
+impl<T> Hash for Shared<T> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.hash.hash(hasher);
     }
 }
 
-impl<T: PartialEq> PartialEq for Part<T> {
+impl<T: PartialEq> PartialEq for Shared<T> {
     fn eq(&self, other: &Self) -> bool {
         self.hash == other.hash && self.value == other.value
     }
 }
 
-impl<T: Eq> Eq for Part<T> {}
+impl<T: Eq> Eq for Shared<T> {}
 
-fn bound() -> usize {
+fn states_max() -> usize {
     std::env::var("WEIR_MODEL_STATES")
         .ok()
         .and_then(|text| text.parse().ok())
-        .unwrap_or(STATES)
+        .unwrap_or(STATES_MAX)
 }
 
 /// Explores with all rules: nothing forbidden is reachable, and everything that should be possible is.
-pub(crate) fn holds<M>(name: &str, model: &M)
+pub(crate) fn assert_holds<M>(name: &str, model: &M)
 where
     M: Model + Clone + Send + Sync + 'static,
     M::State: Hash + Send + Sync + std::fmt::Debug + Clone + PartialEq,
@@ -96,9 +96,9 @@ where
         .checker()
         .threads(2)
         .finish_when(HasDiscoveries::AnyFailures);
-    let checker = checker.target_state_count(bound()).spawn_bfs().join();
+    let checker = checker.target_state_count(states_max()).spawn_bfs().join();
     let (states, unique) = (checker.state_count(), checker.unique_state_count());
-    if states < bound() {
+    if states < states_max() {
         println!(
             "{name}: complete, {unique} states, {states} generated, depth {}",
             checker.max_depth()
@@ -116,11 +116,11 @@ where
     {
         checker.assert_no_discovery(property.name);
     }
-    walks(name, model, |_| {});
+    random_walks(name, model, |_| {});
 }
 
 /// Explores in random walks from a fixed seed, and hands the last state of each walk to `at_end`.
-fn walks<M>(name: &str, model: &M, mut at_end: impl FnMut(M::State))
+fn random_walks<M>(name: &str, model: &M, mut at_end: impl FnMut(M::State))
 where
     M: Model,
     M::State: Clone,
@@ -130,11 +130,11 @@ where
     let properties = model.properties();
     let mut reached = BTreeSet::new();
     let (mut steps, mut count, mut deepest) = (0, 0, 0);
-    while steps < bound() {
+    while steps < states_max() {
         let mut states = model.init_states();
         let mut state = states.swap_remove(rng.random_range(0..states.len()));
         let mut path = Vec::new();
-        while path.len() < WALK_MAX {
+        while path.len() < WALK_STEPS_MAX {
             let mut actions = Vec::new();
             model.actions(&state, &mut actions);
             if actions.is_empty() {
@@ -174,7 +174,7 @@ where
 }
 
 /// Explores with a rule broken: the violation of `property` is found.
-pub(crate) fn violates<M>(name: &str, property: &'static str, model: M)
+pub(crate) fn assert_violates<M>(name: &str, property: &'static str, model: M)
 where
     M: Model + Send + Sync + 'static,
     M::State: Hash + Send + Sync + std::fmt::Debug + Clone + PartialEq,

@@ -1,4 +1,4 @@
-//! How rights move: the real [`Rights`] of one row at three replicas, with every ask and grant that was
+//! How rights move: the real [`TokenExchange`] of one row at three replicas, with every ask and grant that was
 //! ever sent able to arrive at any time.
 
 use std::collections::BTreeSet;
@@ -6,35 +6,35 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::{Part, holds, violates};
-use crate::bounded::safety_rules::Rules;
-use crate::bounded::tokens::{Account, Ask, Rights};
+use super::{Shared, assert_holds, assert_violates};
+use crate::bounded::safety_rules::SafetyRules;
+use crate::bounded::tokens::{TokenAccount, TokenRequest, TokenExchange};
 
 const SAFE: &str = "never more than the limit is admitted";
 const CONSERVED: &str = "no right is lost or made";
 
 #[derive(Clone, Debug)]
-struct Transfers {
+struct TransferModel {
     shares: Vec<u64>,
     /// Sizes of the requests that arrive.
     hits: Vec<u64>,
     /// How often each replica may look for rights.
     polls: usize,
-    rules: Rules,
+    rules: SafetyRules,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
-    rows: Vec<Part<Row>>,
+    rows: Vec<Shared<Row>>,
     /// (asker, giver, ask): what was sent.
-    asks: BTreeSet<(usize, usize, Ask)>,
+    requests: BTreeSet<(usize, usize, TokenRequest)>,
     /// (giver, taker, cumulative): what rows have ever said.
     grants: BTreeSet<(usize, usize, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Row {
-    rights: Rights<usize>,
+    tokens: TokenExchange<usize>,
     received: Vec<u64>,
     consumed: u64,
     share: u64,
@@ -56,23 +56,23 @@ enum Action {
         at: usize,
     },
     Serve {
-        asker: usize,
-        giver: usize,
-        ask: Ask,
+        requester: usize,
+        grantor: usize,
+        ask: TokenRequest,
     },
-    Hear {
-        giver: usize,
-        taker: usize,
+    Receive {
+        grantor: usize,
+        recipient: usize,
         cumulative: u64,
     },
 }
 
-struct Purse<'a> {
+struct RowAccount<'a> {
     allowance: u64,
     consumed: &'a mut u64,
 }
 
-impl Account for Purse<'_> {
+impl TokenAccount for RowAccount<'_> {
     fn left(&self) -> u64 {
         self.allowance.saturating_sub(*self.consumed)
     }
@@ -84,27 +84,27 @@ impl Account for Purse<'_> {
 }
 
 impl Row {
-    fn left(&self) -> u64 {
-        self.rights.allowance(self.share).saturating_sub(self.consumed)
+    fn remaining(&self) -> u64 {
+        self.tokens.allowance(self.share).saturating_sub(self.consumed)
     }
 }
 
-impl Transfers {
+impl TransferModel {
     fn limit(&self) -> u64 {
         self.shares.iter().sum()
     }
 }
 
-impl Model for Transfers {
+impl Model for TransferModel {
     type State = State;
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
         let row = |share: &u64| {
-            let rights = Rights::new().with_rules(self.rules);
+            let tokens = TokenExchange::new().with_rules(self.rules);
             let received = vec![0; self.shares.len()];
-            Part::new(Row {
-                rights,
+            Shared::new(Row {
+                tokens,
                 received,
                 consumed: 0,
                 share: *share,
@@ -114,7 +114,7 @@ impl Model for Transfers {
         let rows = self.shares.iter().map(row).collect();
         vec![State {
             rows,
-            asks: BTreeSet::new(),
+            requests: BTreeSet::new(),
             grants: BTreeSet::new(),
         }]
     }
@@ -122,7 +122,7 @@ impl Model for Transfers {
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         for (at, row) in state.rows.iter().enumerate() {
             for hits in self.hits.iter().copied() {
-                let able = row.left() >= hits;
+                let able = row.remaining() >= hits;
                 actions.push(if able {
                     Action::Admit { at, hits }
                 } else {
@@ -134,18 +134,18 @@ impl Model for Transfers {
                 actions.push(Action::Poll { at });
             }
         }
-        actions.extend(state.asks.iter().map(|(asker, giver, ask)| Action::Serve {
-            asker: *asker,
-            giver: *giver,
+        actions.extend(state.requests.iter().map(|(requester, grantor, ask)| Action::Serve {
+            requester: *requester,
+            grantor: *grantor,
             ask: *ask,
         }));
         actions.extend(
             state
                 .grants
                 .iter()
-                .map(|(giver, taker, cumulative)| Action::Hear {
-                    giver: *giver,
-                    taker: *taker,
+                .map(|(grantor, recipient, cumulative)| Action::Receive {
+                    grantor: *grantor,
+                    recipient: *recipient,
                     cumulative: *cumulative,
                 }),
         );
@@ -155,41 +155,41 @@ impl Model for Transfers {
         let mut state = last.clone();
         match action {
             Action::Admit { at, hits } => state.rows[at].change(|row| row.consumed += hits),
-            Action::Wait { at, hits } => state.rows[at].change(|row| row.rights.set_largest_waiter(hits)),
+            Action::Wait { at, hits } => state.rows[at].change(|row| row.tokens.set_largest_waiter(hits)),
             Action::Poll { at } => {
                 let peers = (0..self.shares.len())
                     .filter(|peer| *peer != at)
                     .map(|peer| (peer, 1));
-                let asks = state.rows[at].change(|row| {
+                let requests = state.rows[at].change(|row| {
                     row.polls += 1;
                     // Far enough apart that what was lost is asked for again.
                     let now = Duration::from_secs(row.polls as u64);
-                    row.rights.poll_asks(now, row.left(), (1, 1), peers)
+                    row.tokens.poll_asks(now, row.remaining(), (1, 1), peers)
                 });
                 state
-                    .asks
-                    .extend(asks.into_iter().map(|(giver, ask)| (at, giver, ask)));
+                    .requests
+                    .extend(requests.into_iter().map(|(grantor, ask)| (at, grantor, ask)));
             }
-            Action::Serve { asker, giver, ask } => {
-                let answer = state.rows[giver].change(|row| {
-                    let allowance = row.rights.allowance(row.share);
-                    let mut purse = Purse {
+            Action::Serve { requester, grantor, ask } => {
+                let answer = state.rows[grantor].change(|row| {
+                    let allowance = row.tokens.allowance(row.share);
+                    let mut purse = RowAccount {
                         allowance,
                         consumed: &mut row.consumed,
                     };
-                    row.rights.handle_ask(asker, ask, asker > giver, &mut purse)
+                    row.tokens.handle_ask(requester, ask, requester > grantor, &mut purse)
                 });
                 state
                     .grants
-                    .extend((answer.granted > 0).then_some((giver, asker, answer.granted)));
+                    .extend((answer.granted > 0).then_some((grantor, requester, answer.granted)));
             }
-            Action::Hear {
-                giver,
-                taker,
+            Action::Receive {
+                grantor,
+                recipient,
                 cumulative,
             } => {
-                state.rows[taker]
-                    .change(|row| row.received[giver] += row.rights.handle_grant(giver, cumulative));
+                state.rows[recipient]
+                    .change(|row| row.received[grantor] += row.tokens.handle_grant(grantor, cumulative));
             }
         }
         (state != *last).then_some(state)
@@ -201,13 +201,13 @@ impl Model for Transfers {
                 total_admitted(state) <= model.limit()
             }),
             Property::always(CONSERVED, |model: &Self, state: &State| {
-                let left: u64 = state.rows.iter().map(|row| row.left()).sum();
+                let left: u64 = state.rows.iter().map(|row| row.remaining()).sum();
                 total_admitted(state) + left + in_flight(state) == model.limit()
             }),
             Property::sometimes(
                 "one replica admits the whole limit",
                 |model: &Self, state: &State| {
-                    let whole = |row: &Part<Row>| row.rights.admitted(row.consumed) == model.limit();
+                    let whole = |row: &Shared<Row>| row.tokens.admitted(row.consumed) == model.limit();
                     state.rows.iter().any(whole)
                 },
             ),
@@ -219,46 +219,46 @@ fn total_admitted(state: &State) -> u64 {
     state
         .rows
         .iter()
-        .map(|row| row.rights.admitted(row.consumed))
+        .map(|row| row.tokens.admitted(row.consumed))
         .sum()
 }
 
 /// Granted, and not yet heard of by who was granted.
 fn in_flight(state: &State) -> u64 {
-    let of = |(giver, row): (usize, &Part<Row>)| -> u64 {
-        let unheard = |(taker, hits): (usize, u64)| hits - state.rows[taker].received[giver];
-        row.rights.granted().map(unheard).sum()
+    let per_grantor = |(grantor, row): (usize, &Shared<Row>)| -> u64 {
+        let undelivered = |(recipient, hits): (usize, u64)| hits - state.rows[recipient].received[grantor];
+        row.tokens.granted().map(undelivered).sum()
     };
-    state.rows.iter().enumerate().map(of).sum()
+    state.rows.iter().enumerate().map(per_grantor).sum()
 }
 
-fn transfers(shares: &[u64], hits: &[u64]) -> Transfers {
-    Transfers {
+fn transfers(shares: &[u64], hits: &[u64]) -> TransferModel {
+    TransferModel {
         shares: shares.to_vec(),
         hits: hits.to_vec(),
         polls: 2,
-        rules: Rules::ALL,
+        rules: SafetyRules::ALL,
     }
 }
 
 #[test]
 fn transfers_never_make_or_lose_a_right() {
-    holds("two replicas", &transfers(&[2, 1], &[1]));
-    holds("two replicas, two sizes", &transfers(&[2, 2], &[1, 3]));
-    holds("three replicas", &transfers(&[1, 1, 1], &[1]));
-    holds("three replicas, need of two", &transfers(&[1, 1, 0], &[2]));
+    assert_holds("two replicas", &transfers(&[2, 1], &[1]));
+    assert_holds("two replicas, two sizes", &transfers(&[2, 2], &[1, 3]));
+    assert_holds("three replicas", &transfers(&[1, 1, 1], &[1]));
+    assert_holds("three replicas, need of two", &transfers(&[1, 1, 0], &[2]));
 }
 
 #[test]
 fn without_the_deduction_a_right_is_spent_by_giver_and_taker() {
-    let rules = Rules {
-        deduction: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        deduct_first: false,
+        ..SafetyRules::ALL
     };
-    violates(
+    assert_violates(
         "no deduction",
         SAFE,
-        Transfers {
+        TransferModel {
             rules,
             ..transfers(&[2, 1], &[1])
         },

@@ -6,36 +6,36 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use super::super::record::RosterRecord;
-use super::{DEPARTED_RETENTION, End, Roster, boot_of};
+use super::{DEPARTED_RETENTION, StopReason, Roster, boot_time};
 use crate::replica::{Generation, NodeId, ReplicaId};
 
 impl Roster {
-    pub(super) fn advance(&mut self, now: UnixMillis) {
+    pub(super) fn advance_clock(&mut self, now: UnixMillis) {
         self.clock = self.clock.max(now);
     }
 
     pub(super) fn update(&mut self, now: UnixMillis, change: impl FnOnce(&mut Self)) {
-        self.advance(now);
-        let before = self.own.clone();
+        self.advance_clock(now);
+        let before = self.local.clone();
         change(self);
-        self.retire();
-        if self.own != before {
-            self.own.version += 1;
+        self.retire_superseded();
+        if self.local != before {
+            self.local.version += 1;
         }
     }
 
     pub(in crate::bounded) fn is_known(&self, replica: &ReplicaId) -> bool {
-        self.own.members.contains_key(replica) || self.own.departed.contains_key(replica)
+        self.local.members.contains_key(replica) || self.local.departed.contains_key(replica)
     }
 
     pub(super) fn add(&mut self, replica: &ReplicaId) {
         if self.is_known(replica) {
             return;
         }
-        if self.own.members.len() >= RosterRecord::ENTRIES_MAX {
+        if self.local.members.len() >= RosterRecord::ENTRIES_MAX {
             self.full = true;
         } else {
-            self.own.members.insert(replica.clone(), self.clock);
+            self.local.members.insert(replica.clone(), self.clock);
         }
     }
 
@@ -43,56 +43,56 @@ impl Roster {
     pub(super) fn depart(&mut self, replica: &ReplicaId, until: UnixMillis) {
         if *replica == self.me {
             // Others learn of a leaving from its record; who hears of its own any other way was declared gone.
-            return self.end(End::Forgotten);
+            return self.end(StopReason::Forgotten);
         }
-        if let Some(known) = self.own.departed.get_mut(replica) {
+        if let Some(known) = self.local.departed.get_mut(replica) {
             *known = until.max(*known);
-        } else if self.own.departed.len() < RosterRecord::ENTRIES_MAX || self.make_room() {
-            self.own.members.remove(replica);
+        } else if self.local.departed.len() < RosterRecord::ENTRIES_MAX || self.evict_departed() {
+            self.local.members.remove(replica);
             self.dead.remove(replica);
-            self.own.departed.insert(replica.clone(), until);
-            self.full &= self.own.members.len() >= RosterRecord::ENTRIES_MAX;
+            self.local.departed.insert(replica.clone(), until);
+            self.full &= self.local.members.len() >= RosterRecord::ENTRIES_MAX;
         }
     }
 
-    pub(super) fn give_up(&mut self, replica: &ReplicaId) {
+    pub(super) fn depart_now(&mut self, replica: &ReplicaId) {
         self.depart(replica, self.clock.plus(self.config.skew));
     }
 
     /// The first end stands. Every end is published as a leaving, so that nobody waits for this replica.
-    pub(super) fn end(&mut self, end: End) {
-        self.end = self.end.or(Some(end));
+    pub(super) fn end(&mut self, end: StopReason) {
+        self.stop_reason = self.stop_reason.or(Some(end));
         let clock = self.clock;
-        self.own.leaving_at.get_or_insert(clock);
+        self.local.leaving_at.get_or_insert(clock);
     }
 
     /// Former generations have stopped by the time that their successor booted, which by any member's
     /// clock is at most S later than the successor's own says.
-    fn retire(&mut self) {
-        let known = || self.own.members.keys().chain(self.own.departed.keys());
+    fn retire_superseded(&mut self) {
+        let known = || self.local.members.keys().chain(self.local.departed.keys());
         let mut newest: BTreeMap<&NodeId, Generation> = BTreeMap::new();
         for replica in known() {
             let generation = newest.entry(&replica.node).or_insert(replica.generation);
             *generation = replica.generation.max(*generation);
         }
-        let skew = if self.rules.get().skew {
+        let skew = if self.rules.get().wait_for_skew {
             self.config.skew
         } else {
             Duration::ZERO
         };
-        let former = known().filter_map(|replica| {
+        let superseded = known().filter_map(|replica| {
             let successor = *newest.get(&replica.node)?;
-            let until = boot_of(successor).plus(skew);
+            let until = boot_time(successor).plus(skew);
             (successor > replica.generation).then(|| (replica.clone(), until))
         });
-        for (replica, until) in former.collect::<Vec<_>>() {
+        for (replica, until) in superseded.collect::<Vec<_>>() {
             if replica == self.me {
-                self.end(End::Superseded);
+                self.end(StopReason::Superseded);
                 // Its successor's appearance is also how others came to let it go.
-                self.end = self
-                    .end
-                    .filter(|end| *end != End::Forgotten)
-                    .or(Some(End::Superseded));
+                self.stop_reason = self
+                    .stop_reason
+                    .filter(|end| *end != StopReason::Forgotten)
+                    .or(Some(StopReason::Superseded));
             } else if self.config.retire_on_restart {
                 self.depart(&replica, until);
             }
@@ -103,7 +103,7 @@ impl Roster {
         let earliest = self.earliest_undecided();
         let is_over = |until: &UnixMillis| until.plus(DEPARTED_RETENTION) < earliest;
         let forgotten: Vec<_> = self
-            .own
+            .local
             .departed
             .iter()
             .filter(|(replica, until)| is_over(until) && !self.is_listed(replica))
@@ -111,24 +111,24 @@ impl Roster {
             .collect();
         let clock = self.clock;
         self.update(clock, |roster| {
-            forgotten.iter().for_each(|replica| roster.let_go(replica));
+            forgotten.iter().for_each(|replica| roster.remove_departed(replica));
         });
     }
 
     /// Forgets who departed first, if no window needs to know any more: a node that restarts again and again would
     /// else fill the list within [`DEPARTED_RETENTION`], and its lives count on as members.
-    fn make_room(&mut self) -> bool {
+    fn evict_departed(&mut self) -> bool {
         let earliest = self.earliest_undecided();
-        let departed = self.own.departed.iter();
+        let departed = self.local.departed.iter();
         let free = departed.filter(|(replica, until)| **until < earliest && !self.is_listed(replica));
         let first = free.min_by_key(|(_, until)| **until);
         let first = first.map(|(replica, _)| replica.clone());
-        first.iter().for_each(|replica| self.let_go(replica));
+        first.iter().for_each(|replica| self.remove_departed(replica));
         first.is_some()
     }
 
-    fn let_go(&mut self, departed: &ReplicaId) {
-        self.own.departed.remove(departed);
+    fn remove_departed(&mut self, departed: &ReplicaId) {
+        self.local.departed.remove(departed);
         self.records.remove(departed);
     }
 
@@ -140,7 +140,7 @@ impl Roster {
 
     /// Whether a member still counts `replica`, as far as is known here.
     fn is_listed(&self, replica: &ReplicaId) -> bool {
-        let members = self.own.members.keys();
+        let members = self.local.members.keys();
         let mut records = members.filter_map(|member| self.records.get(member));
         records.any(|record| record.members.contains_key(replica))
     }

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::ineligibility::Blocked;
+use super::ineligibility::NoShareReason;
 use super::record::RosterRecord;
-use super::safety_rules::InForce;
+use super::safety_rules::ActiveRules;
 use super::share::Membership;
 use crate::replica::{Generation, NodeId, ReplicaId};
 
@@ -27,7 +27,7 @@ use crate::replica::{Generation, NodeId, ReplicaId};
 const DEPARTED_RETENTION: Duration = Duration::from_secs(20 * 60);
 
 /// Most window starts held at once: a handful per period in use, and there are few periods.
-const STARTS_MAX: usize = 1024;
+const WINDOW_STARTS_MAX: usize = 1024;
 
 /// What the operator decides about the roster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -54,7 +54,7 @@ pub struct RosterConfig {
 pub struct Roster {
     me: ReplicaId,
     config: RosterConfig,
-    own: RosterRecord,
+    local: RosterRecord,
     /// The newest record held of each other replica.
     records: BTreeMap<ReplicaId, RosterRecord>,
     /// Members that membership calls dead, and since when.
@@ -65,14 +65,14 @@ pub struct Roster {
     retained_at: UnixMillis,
     /// The highest reading of the wall clock: what was added after a decision is never dated before it.
     clock: UnixMillis,
-    end: Option<End>,
+    stop_reason: Option<StopReason>,
     full: bool,
-    rules: InForce,
+    rules: ActiveRules,
 }
 
 /// Why this replica will take no more shares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum End {
+enum StopReason {
     Leaving,
     Superseded,
     Forgotten,
@@ -99,8 +99,8 @@ impl Roster {
     /// A roster of one: `me`, whose generation is the instant it booted.
     #[must_use]
     pub fn new(me: ReplicaId, config: RosterConfig) -> Self {
-        let boot = boot_of(me.generation);
-        let own = RosterRecord {
+        let boot = boot_time(me.generation);
+        let local = RosterRecord {
             version: 1,
             members: BTreeMap::from([(me.clone(), boot)]),
             ..RosterRecord::default()
@@ -108,16 +108,16 @@ impl Roster {
         Self {
             me,
             config,
-            own,
+            local,
             records: BTreeMap::new(),
             dead: BTreeMap::new(),
             decided: BTreeMap::new(),
             open: BTreeSet::new(),
             retained_at: UnixMillis(0),
             clock: boot,
-            end: None,
+            stop_reason: None,
             full: false,
-            rules: InForce::ALL,
+            rules: ActiveRules::ALL,
         }
     }
 
@@ -130,7 +130,7 @@ impl Roster {
     /// not at all.
     #[must_use]
     pub fn record(&self) -> &RosterRecord {
-        &self.own
+        &self.local
     }
 
     /// Membership names `peer`: it is counted from now on.
@@ -142,8 +142,8 @@ impl Roster {
 
     /// `peer` said goodbye without a record that says so: it counts nothing any more.
     pub fn handle_goodbye(&mut self, peer: &ReplicaId, now: UnixMillis) {
-        if *peer != self.me && self.own.members.contains_key(peer) {
-            self.update(now, |roster| roster.give_up(peer));
+        if *peer != self.me && self.local.members.contains_key(peer) {
+            self.update(now, |roster| roster.depart_now(peer));
         }
     }
 
@@ -174,28 +174,28 @@ impl Roster {
     /// Membership calls `peer` alive or dead. A dead member stays one; this is what the operator sees, and
     /// what `forget_after` goes by.
     pub fn handle_liveness(&mut self, peer: &ReplicaId, alive: bool, now: UnixMillis) {
-        self.advance(now);
+        self.advance_clock(now);
         if alive {
             self.dead.remove(peer);
-        } else if self.own.members.contains_key(peer) {
+        } else if self.local.members.contains_key(peer) {
             self.dead.entry(peer.clone()).or_insert(self.clock);
         }
     }
 
     /// Where members that are dead were reached. They are told to those who join later.
     pub fn handle_addresses(&mut self, addresses: BTreeMap<ReplicaId, SocketAddr>, now: UnixMillis) {
-        if addresses != self.own.addresses {
-            self.update(now, |roster| roster.own.addresses = addresses);
+        if addresses != self.local.addresses {
+            self.update(now, |roster| roster.local.addresses = addresses);
         }
     }
 
     /// Time has passed: forgets whom the configuration says to forget.
     pub fn handle_tick(&mut self, now: UnixMillis) {
-        self.advance(now);
-        let Some(patience) = self.config.forget_after else {
+        self.advance_clock(now);
+        let Some(timeout) = self.config.forget_after else {
             return;
         };
-        let expired = |since: &UnixMillis| since.plus(patience) <= self.clock;
+        let expired = |since: &UnixMillis| since.plus(timeout) <= self.clock;
         let gone: Vec<_> = self
             .dead
             .iter()
@@ -204,7 +204,7 @@ impl Roster {
             .collect();
         if !gone.is_empty() {
             self.update(now, |roster| {
-                gone.iter().for_each(|replica| roster.give_up(replica));
+                gone.iter().for_each(|replica| roster.depart_now(replica));
             });
         }
     }
@@ -213,36 +213,36 @@ impl Roster {
     /// once; until then asking again may succeed.
     ///
     /// # Errors
-    /// Why there is no share: [`Blocked`].
-    pub fn take(&mut self, start: UnixMillis, now: UnixMillis) -> Result<Arc<Membership>, Blocked> {
-        self.advance(now);
+    /// Why there is no share: [`NoShareReason`].
+    pub fn take(&mut self, start: UnixMillis, now: UnixMillis) -> Result<Arc<Membership>, NoShareReason> {
+        self.advance_clock(now);
         if let Some(decided) = self.decided.get(&start) {
             return Ok(Arc::clone(decided));
         }
-        self.permitted(start)?;
+        self.check_open(start)?;
         let members = self.members_at(start);
-        let booted_before = self.booted_before(start);
-        if !self.founds_alone(&members) {
+        let booted_before = self.check_boot_time(start);
+        if !self.can_start_alone(&members) {
             booted_before.clone()?;
         }
-        self.listed_by_all(&members, start)?;
-        self.gathered(&members)?;
+        self.check_listed(&members, start)?;
+        self.check_min_roster(&members)?;
         let ids = members.into_iter().cloned();
         let membership = Membership::try_new(start, &self.me, ids);
         let membership = membership.expect("a replica is always a member of its own roster");
         let membership = Arc::new(if booted_before.is_err() {
-            membership.resuming()
+            membership.resumed()
         } else {
             membership
         });
         self.decided.insert(start, Arc::clone(&membership));
-        self.update(now, |roster| roster.own.active = true);
+        self.update(now, |roster| roster.local.active = true);
         Ok(membership)
     }
 
     /// Marks the leaving: no share is taken from now on, and the record says so.
     pub fn leave(&mut self, now: UnixMillis) {
-        self.update(now, |roster| roster.end(End::Leaving));
+        self.update(now, |roster| roster.end(StopReason::Leaving));
     }
 
     /// The operator says that `node` is gone for good and that its process has stopped. Of several
@@ -250,7 +250,7 @@ impl Roster {
     /// name them. If one still lives, up to one more limit may be admitted.
     pub fn forget(&mut self, node: &NodeId, now: UnixMillis) -> Vec<ReplicaId> {
         let of_node = |id: &&ReplicaId| id.node == *node && **id != self.me;
-        let generations: Vec<_> = self.own.members.keys().filter(of_node).cloned().collect();
+        let generations: Vec<_> = self.local.members.keys().filter(of_node).cloned().collect();
         let newest = generations
             .last()
             .filter(|newest| generations.len() > 1 && !self.dead.contains_key(*newest));
@@ -260,20 +260,20 @@ impl Roster {
             .cloned()
             .collect();
         self.update(now, |roster| {
-            gone.iter().for_each(|replica| roster.give_up(replica));
+            gone.iter().for_each(|replica| roster.depart_now(replica));
         });
-        let has_departed = |replica: &ReplicaId| self.own.departed.contains_key(replica);
+        let has_departed = |replica: &ReplicaId| self.local.departed.contains_key(replica);
         gone.into_iter().filter(has_departed).collect()
     }
 
     /// Forgets the decisions of all windows but those that start at one of `open`, and whoever departed
     /// before every window that can still be decided. What was once given up stays given up.
     pub fn retain(&mut self, open: &[UnixMillis], now: UnixMillis) {
-        let still = |start: &&UnixMillis| {
+        let is_open = |start: &&UnixMillis| {
             **start > self.retained_at || self.open.contains(start) || self.decided.contains_key(start)
         };
-        let open: BTreeSet<UnixMillis> = open.iter().filter(still).take(STARTS_MAX).copied().collect();
-        self.advance(now);
+        let open: BTreeSet<UnixMillis> = open.iter().filter(is_open).take(WINDOW_STARTS_MAX).copied().collect();
+        self.advance_clock(now);
         self.decided
             .retain(|start, _| open.contains(start) || *start > self.clock);
         self.open = open;
@@ -294,11 +294,11 @@ impl Roster {
     /// Everybody known, the departed who still matter included, for the operator.
     pub fn members(&self) -> impl Iterator<Item = MemberStatus> {
         let departed = self
-            .own
+            .local
             .departed
             .iter()
             .map(|(id, until)| (id, *until, Some(*until)));
-        let present = self.own.members.iter().map(|(id, from)| (id, *from, None));
+        let present = self.local.members.iter().map(|(id, from)| (id, *from, None));
         present.chain(departed).map(|(id, from, departed_until)| {
             let record = self.records.get(id);
             MemberStatus {
@@ -308,7 +308,7 @@ impl Roster {
                 dead_since: self.dead.get(id).copied(),
                 lists_me: *id == self.me || record.is_some_and(|r| r.members.contains_key(&self.me)),
                 active: if *id == self.me {
-                    self.own.active
+                    self.local.active
                 } else {
                     record.is_some_and(|r| r.active)
                 },
@@ -317,7 +317,7 @@ impl Roster {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<InForce>) -> Self {
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
         self.rules = rules.into();
         self
     }
@@ -328,10 +328,10 @@ impl Roster {
     }
 
     #[cfg(test)]
-    pub(super) fn joined(mut self, members: &[ReplicaId]) -> Self {
+    pub(super) fn with_members(mut self, members: &[ReplicaId]) -> Self {
         let from = UnixMillis(0);
-        self.own.members = members.iter().map(|member| (member.clone(), from)).collect();
-        self.own.active = true;
+        self.local.members = members.iter().map(|member| (member.clone(), from)).collect();
+        self.local.active = true;
         self
     }
 
@@ -342,6 +342,6 @@ impl Roster {
 }
 
 /// The boot instant that a generation carries, rounded up to a millisecond.
-fn boot_of(generation: Generation) -> UnixMillis {
+fn boot_time(generation: Generation) -> UnixMillis {
     UnixMillis(generation.0.div_ceil(1000))
 }

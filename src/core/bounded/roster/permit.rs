@@ -5,64 +5,64 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{End, Roster, STARTS_MAX, boot_of};
-use crate::bounded::ineligibility::Blocked;
+use super::{StopReason, Roster, WINDOW_STARTS_MAX, boot_time};
+use crate::bounded::ineligibility::NoShareReason;
 use crate::replica::ReplicaId;
 
 /// In the order in which it is told.
 impl Roster {
-    pub(super) fn permitted(&self, start: UnixMillis) -> Result<(), Blocked> {
-        match self.end.filter(|_| self.rules.get().leaving) {
-            Some(End::Leaving) => return Err(Blocked::Leaving),
-            Some(End::Superseded) => return Err(Blocked::Superseded),
-            Some(End::Forgotten) => return Err(Blocked::Forgotten),
+    pub(super) fn check_open(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+        match self.stop_reason.filter(|_| self.rules.get().stop_on_leave) {
+            Some(StopReason::Leaving) => return Err(NoShareReason::Leaving),
+            Some(StopReason::Superseded) => return Err(NoShareReason::Superseded),
+            Some(StopReason::Forgotten) => return Err(NoShareReason::Forgotten),
             None => {}
         }
         if start > self.clock {
-            return Err(Blocked::NotStarted);
+            return Err(NoShareReason::NotStarted);
         }
-        let given_up = start <= self.retained_at && !self.open.contains(&start);
-        if given_up || self.decided.len() >= STARTS_MAX {
-            return Err(Blocked::TooLate);
+        let is_dropped = start <= self.retained_at && !self.open.contains(&start);
+        if is_dropped || self.decided.len() >= WINDOW_STARTS_MAX {
+            return Err(NoShareReason::TooLate);
         }
-        if self.full { Err(Blocked::Full) } else { Ok(()) }
+        if self.full { Err(NoShareReason::Full) } else { Ok(()) }
     }
 
     /// Whoever spent before this replica booted did so in windows that started by boot + S.
-    pub(super) fn booted_before(&self, start: UnixMillis) -> Result<(), Blocked> {
-        let skew = if self.rules.get().skew {
+    pub(super) fn check_boot_time(&self, start: UnixMillis) -> Result<(), NoShareReason> {
+        let skew = if self.rules.get().wait_for_skew {
             self.config.skew
         } else {
             Duration::ZERO
         };
-        let after = boot_of(self.me.generation).plus(skew);
+        let after = boot_time(self.me.generation).plus(skew);
         if start > after {
             Ok(())
         } else {
-            Err(Blocked::BootSkew { after })
+            Err(NoShareReason::BootSkew { after })
         }
     }
 
     /// The newest record of every other member lists this replica from before the window: that member's
     /// own decision for the window, made or to be made, counts it.
-    pub(super) fn listed_by_all(&self, members: &[&ReplicaId], start: UnixMillis) -> Result<(), Blocked> {
+    pub(super) fn check_listed(&self, members: &[&ReplicaId], start: UnixMillis) -> Result<(), NoShareReason> {
         for member in members.iter().copied().filter(|member| **member != self.me) {
             let since = self.dead.get(member).copied();
             let Some(record) = self.records.get(member) else {
-                return Err(Blocked::Missing {
+                return Err(NoShareReason::Missing {
                     member: member.clone(),
                     since,
                 });
             };
             match record.members.get(&self.me) {
                 None => {
-                    return Err(Blocked::Unlisted {
+                    return Err(NoShareReason::Unlisted {
                         member: member.clone(),
                         since,
                     });
                 }
-                Some(from) if *from >= start && self.rules.get().from => {
-                    return Err(Blocked::ListedLate {
+                Some(from) if *from >= start && self.rules.get().listed_before => {
+                    return Err(NoShareReason::ListedLate {
                         member: member.clone(),
                         from: *from,
                     });
@@ -74,9 +74,9 @@ impl Roster {
     }
 
     /// A first share needs enough nodes, or a member that has taken one: then the group exists already.
-    pub(super) fn gathered(&self, members: &[&ReplicaId]) -> Result<(), Blocked> {
+    pub(super) fn check_min_roster(&self, members: &[&ReplicaId]) -> Result<(), NoShareReason> {
         let active = |member: &&ReplicaId| self.records.get(*member).is_some_and(|record| record.active);
-        if self.own.active || members.iter().any(active) || !self.rules.get().gathering {
+        if self.local.active || members.iter().any(active) || !self.rules.get().min_roster {
             return Ok(());
         }
         let present = members
@@ -86,30 +86,30 @@ impl Roster {
             .len();
         let needed = self.config.min_roster;
         if present < needed {
-            return Err(Blocked::Gathering { present, needed });
+            return Err(NoShareReason::Gathering { present, needed });
         }
-        let until = boot_of(self.me.generation).plus(self.config.listen);
+        let until = boot_time(self.me.generation).plus(self.config.listen);
         if self.is_alone(members) && self.clock < until {
-            return Err(Blocked::Listening { until });
+            return Err(NoShareReason::Listening { until });
         }
         Ok(())
     }
 
     /// A first founder of one may use the windows in progress: once it has listened in vain, it can only
     /// repeat what a crash forgot.
-    pub(super) fn founds_alone(&self, members: &[&ReplicaId]) -> bool {
+    pub(super) fn can_start_alone(&self, members: &[&ReplicaId]) -> bool {
         self.is_alone(members) && self.config.min_roster <= 1 && !self.config.strict_start
     }
 
     /// Nobody else was ever heard of.
     fn is_alone(&self, members: &[&ReplicaId]) -> bool {
-        members.len() == 1 && self.own.departed.is_empty()
+        members.len() == 1 && self.local.departed.is_empty()
     }
 
     /// Everyone who may take a share of windows that start at `start`, as far as is known.
     pub(in crate::bounded) fn members_at(&self, start: UnixMillis) -> Vec<&ReplicaId> {
-        let late = |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().until && **until >= start;
-        let departed = self.own.departed.iter().filter(late).map(|(replica, _)| replica);
-        self.own.members.keys().chain(departed).collect()
+        let late = |(_, until): &(&ReplicaId, &UnixMillis)| self.rules.get().count_departed && **until >= start;
+        let departed = self.local.departed.iter().filter(late).map(|(replica, _)| replica);
+        self.local.members.keys().chain(departed).collect()
     }
 }

@@ -46,7 +46,7 @@ fn two_nodes_that_list_each_other_before_a_window_share_it() {
     );
     assert_eq!(
         a.take(at(1000), at(1000)),
-        Err(Blocked::Gathering {
+        Err(NoShareReason::Gathering {
             present: 1,
             needed: 2
         })
@@ -54,12 +54,12 @@ fn two_nodes_that_list_each_other_before_a_window_share_it() {
     exchange(&mut a, &mut b, (&ia, &ib), 1500);
     assert_eq!(
         a.take(at(1500), at(1500)),
-        Err(Blocked::ListedLate {
+        Err(NoShareReason::ListedLate {
             member: ib.clone(),
             from: at(1500)
         })
     );
-    assert_eq!(a.take(at(1600), at(1599)), Err(Blocked::NotStarted));
+    assert_eq!(a.take(at(1600), at(1599)), Err(NoShareReason::NotStarted));
     assert_eq!(a.take(at(1600), at(1600)).unwrap().divisor(), 2);
     assert_eq!(b.take(at(1600), at(1700)).unwrap().divisor(), 2);
 }
@@ -70,7 +70,7 @@ fn a_share_is_fixed_once_taken_and_gone_for_good_once_let_go() {
     let mut a = Roster::new(ia.clone(), config(1));
     assert_eq!(
         a.take(at(110), at(500)),
-        Err(Blocked::BootSkew { after: at(110) })
+        Err(NoShareReason::BootSkew { after: at(110) })
     );
     let first = a.take(at(111), at(500)).unwrap();
     a.handle_peer(&replica("b", 20), at(600));
@@ -78,15 +78,15 @@ fn a_share_is_fixed_once_taken_and_gone_for_good_once_let_go() {
     let since = None;
     assert_eq!(
         a.take(at(112), at(700)),
-        Err(Blocked::Missing {
+        Err(NoShareReason::Missing {
             member: replica("b", 20),
             since
         })
     );
     a.retain(&[at(112)], at(800));
-    assert_eq!(a.take(at(111), at(900)), Err(Blocked::TooLate));
+    assert_eq!(a.take(at(111), at(900)), Err(NoShareReason::TooLate));
     a.retain(&[at(111), at(112)], at(900));
-    assert_eq!(a.take(at(111), at(900)), Err(Blocked::TooLate));
+    assert_eq!(a.take(at(111), at(900)), Err(NoShareReason::TooLate));
     assert_eq!(a.decided().count(), 0);
 }
 
@@ -102,12 +102,12 @@ fn a_lone_founder_uses_the_window_in_progress_only_when_allowed_and_alone() {
     with_peer.handle_peer(&replica("b", 20), at(500));
     assert_eq!(
         with_peer.take(at(1), at(500)),
-        Err(Blocked::BootSkew { after: at(600) })
+        Err(NoShareReason::BootSkew { after: at(600) })
     );
     let mut strict = Roster::new(replica("a", 500), config(1));
     assert_eq!(
         strict.take(at(600), at(600)),
-        Err(Blocked::BootSkew { after: at(600) })
+        Err(NoShareReason::BootSkew { after: at(600) })
     );
     assert!(strict.take(at(601), at(601)).is_ok());
 }
@@ -120,7 +120,7 @@ fn a_founder_of_one_listens_first_and_whoever_is_heard_meanwhile_ends_it() {
         ..config(1)
     };
     let boot = |config: &RosterConfig| Roster::new(replica("a", 500), config.clone());
-    let listening = Err(Blocked::Listening { until: at(800) });
+    let listening = Err(NoShareReason::Listening { until: at(800) });
     let mut a = boot(&lax);
     assert_eq!(a.take(at(1), at(799)), listening);
     // Nor does it take the whole of a window that starts meanwhile: its former life's peers may share that.
@@ -129,7 +129,7 @@ fn a_founder_of_one_listens_first_and_whoever_is_heard_meanwhile_ends_it() {
     let mut found_again = boot(&lax);
     assert_eq!(found_again.take(at(1), at(700)), listening);
     found_again.handle_peer(&replica("b", 20), at(700));
-    let late = Err(Blocked::BootSkew { after: at(600) });
+    let late = Err(NoShareReason::BootSkew { after: at(600) });
     assert_eq!(found_again.take(at(1), at(900)), late);
 }
 
@@ -142,7 +142,7 @@ fn whoever_left_is_counted_in_windows_that_started_by_then_and_not_after() {
     );
     exchange(&mut a, &mut b, (&ia, &ib), 200);
     b.leave(at(1000));
-    assert_eq!(b.take(at(300), at(1000)), Err(Blocked::Leaving));
+    assert_eq!(b.take(at(300), at(1000)), Err(NoShareReason::Leaving));
     a.handle_record(&ib, b.record(), at(1000));
     assert_eq!(a.take(at(1000), at(1000)).unwrap().divisor(), 2);
     assert_eq!(a.take(at(1001), at(1001)).unwrap().divisor(), 1);
@@ -159,7 +159,7 @@ fn a_restart_retires_the_former_generation_and_the_former_stops_itself() {
     let until = a.members().find(|m| m.replica == ib).unwrap().departed_until;
     assert_eq!(until, Some(at(1000 + SKEW)));
     b.handle_record(&ia, a.record(), at(1000));
-    assert_eq!(b.take(at(1000), at(1000)), Err(Blocked::Superseded));
+    assert_eq!(b.take(at(1000), at(1000)), Err(NoShareReason::Superseded));
     assert!(b.record().leaving_at.is_some());
     assert_eq!(a.take(at(1101), at(1101)).unwrap().divisor(), 2);
 }
@@ -179,7 +179,7 @@ fn a_dead_member_blocks_joiners_until_it_is_forgotten() {
     let since = Some(at(2010));
     assert_eq!(
         c.take(at(3000), at(3000)),
-        Err(Blocked::Missing {
+        Err(NoShareReason::Missing {
             member: ib.clone(),
             since
         })
@@ -242,9 +242,9 @@ fn a_roster_of_more_members_than_it_holds_takes_nothing_until_there_is_room() {
         a.handle_peer(&replica(&format!("n{n}"), 20), at(200));
     }
     assert_eq!(a.record().members.len(), RosterRecord::ENTRIES_MAX);
-    assert_eq!(a.take(at(300), at(300)), Err(Blocked::Full));
+    assert_eq!(a.take(at(300), at(300)), Err(NoShareReason::Full));
     a.forget(&"n1".parse().unwrap(), at(300));
-    assert!(matches!(a.take(at(300), at(300)), Err(Blocked::Missing { .. })));
+    assert!(matches!(a.take(at(300), at(300)), Err(NoShareReason::Missing { .. })));
 }
 
 #[test]

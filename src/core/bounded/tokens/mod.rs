@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::safety_rules::InForce;
+use super::safety_rules::ActiveRules;
 
 /// Most peers asked at a time: a grant of each is enough, and more would only scatter what is left.
-const ASKED_MAX: usize = 3;
+const REQUESTS_MAX: usize = 3;
 
 /// First and longest wait before an unanswered ask is repeated: some round trips of one data centre, and
 /// short enough for several tries within a waiting request's patience.
@@ -34,7 +34,7 @@ pub fn allowance(
 }
 
 /// The rights of one row that decisions spend, as the transfer rules see them.
-pub trait Account {
+pub trait TokenAccount {
     /// Hits that could still be admitted here.
     fn left(&self) -> u64;
     /// Consumes up to `hits` in one atomic step with concurrent decisions, and says how many it was.
@@ -44,7 +44,7 @@ pub trait Account {
 /// A request for rights of one row. Served once: a giver moves nothing for an ask whose sender does not
 /// yet hold all that it granted to it before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ask {
+pub struct TokenRequest {
     /// What the asker holds of this giver's grants to it, cumulative.
     pub held: u64,
     /// Up to where the asker would have that sum raised.
@@ -55,7 +55,7 @@ pub struct Ask {
 
 /// What a giver answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Answer {
+pub struct TokenReply {
     /// All that the giver ever granted to the asker in this row; it is also part of the giver's row.
     pub granted: u64,
     /// The giver has nothing left.
@@ -65,35 +65,35 @@ pub struct Answer {
 /// The transfers of one row, at one replica. Exists only for rows that asked or were asked. `P` names a
 /// peer: the index that the replication core gives it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Rights<P> {
+pub struct TokenExchange<P> {
     received: SmallVec<[(P, u64); 2]>,
     granted: SmallVec<[(P, u64); 2]>,
-    asked: SmallVec<[(P, Asked); ASKED_MAX]>,
+    requests: SmallVec<[(P, RequestState); REQUESTS_MAX]>,
     largest_waiter: u64,
-    rules: InForce,
+    safety_rules: ActiveRules,
 }
 
 /// What came of asking one peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-struct Asked {
+struct RequestState {
     /// Not before.
     retry_at: Option<Duration>,
     /// Asks without an answer.
     attempts: u8,
     /// The last answer said so, and nothing was heard since.
-    empty: bool,
+    is_empty: bool,
 }
 
-impl<P: Copy + Ord> Rights<P> {
+impl<P: Copy + Ord> TokenExchange<P> {
     /// A row without transfers.
     #[must_use]
     pub fn new() -> Self {
         Self {
             received: SmallVec::new(),
             granted: SmallVec::new(),
-            asked: SmallVec::new(),
+            requests: SmallVec::new(),
             largest_waiter: 0,
-            rules: InForce::ALL,
+            safety_rules: ActiveRules::ALL,
         }
     }
 
@@ -120,17 +120,17 @@ impl<P: Copy + Ord> Rights<P> {
 
     /// What this replica has granted to `taker`.
     #[must_use]
-    pub fn granted_to(&self, taker: P) -> u64 {
+    pub fn granted_to(&self, recipient: P) -> u64 {
         let mut granted = self.granted.iter();
         granted
-            .find(|(other, _)| *other == taker)
+            .find(|(other, _)| *other == recipient)
             .map_or(0, |(_, hits)| *hits)
     }
 
     /// Counts `hits` more as granted to `taker`, who had them before this replica could give them. The caller consumes
     /// as many.
-    pub fn grant_in_arrears(&mut self, taker: P, hits: u64) {
-        let granted = value_of(&mut self.granted, taker);
+    pub fn grant_in_arrears(&mut self, recipient: P, hits: u64) {
+        let granted = entry_or_default(&mut self.granted, recipient);
         *granted = granted.saturating_add(hits);
     }
 
@@ -147,36 +147,36 @@ impl<P: Copy + Ord> Rights<P> {
 
     /// The row of `giver` says that it has granted `cumulative` to this replica. Gives the hits gained:
     /// the allowance has risen by that much. Lost, repeated and reordered news are all the same.
-    pub fn handle_grant(&mut self, giver: P, cumulative: u64) -> u64 {
-        let known = value_of(&mut self.received, giver);
+    pub fn handle_grant(&mut self, grantor: P, cumulative: u64) -> u64 {
+        let known = entry_or_default(&mut self.received, grantor);
         let gained = cumulative.saturating_sub(*known);
         *known += gained;
         if gained > 0 {
-            *value_of(&mut self.asked, giver) = Asked::default();
+            *entry_or_default(&mut self.requests, grantor) = RequestState::default();
         }
         gained
     }
 
     /// A peer answered an ask. Gives the hits gained.
-    pub fn handle_answer(&mut self, giver: P, answer: Answer, now: Duration) -> u64 {
-        let gained = self.handle_grant(giver, answer.granted);
-        if answer.empty {
-            *value_of(&mut self.asked, giver) = Asked {
-                empty: true,
+    pub fn handle_answer(&mut self, grantor: P, reply: TokenReply, now: Duration) -> u64 {
+        let gained = self.handle_grant(grantor, reply.granted);
+        if reply.empty {
+            *entry_or_default(&mut self.requests, grantor) = RequestState {
+                is_empty: true,
                 retry_at: Some(now.saturating_add(EMPTY_RETRY)),
                 attempts: 0,
             };
         } else {
-            self.handle_gain_of(giver);
+            self.handle_gain_of(grantor);
         }
         gained
     }
 
     /// `peer` was granted something, or inherited, or was out of reach: that it was empty proves nothing any more.
     pub fn handle_gain_of(&mut self, peer: P) {
-        let mut asked = self.asked.iter_mut();
-        if let Some((_, asked)) = asked.find(|(other, asked)| *other == peer && asked.empty) {
-            *asked = Asked::default();
+        let mut state = self.requests.iter_mut();
+        if let Some((_, state)) = state.find(|(other, state)| *other == peer && state.is_empty) {
+            *state = RequestState::default();
         }
     }
 
@@ -184,20 +184,20 @@ impl<P: Copy + Ord> Rights<P> {
     /// What the answer grants was deducted from the account before this returns.
     pub fn handle_ask(
         &mut self,
-        asker: P,
-        ask: Ask,
-        asker_first: bool,
-        account: &mut impl Account,
-    ) -> Answer {
-        let deduct = self.rules.get().deduction;
+        requester: P,
+        request: TokenRequest,
+        has_priority: bool,
+        account: &mut impl TokenAccount,
+    ) -> TokenReply {
+        let deduct = self.safety_rules.get().deduct_first;
         let left = account.left();
-        let offer = self.offer(left, ask.need, asker_first);
-        let granted = value_of(&mut self.granted, asker);
-        if ask.held == *granted {
-            let hits = offer.min(ask.target.saturating_sub(ask.held));
+        let offer = self.grantable(left, request.need, has_priority);
+        let granted = entry_or_default(&mut self.granted, requester);
+        if request.held == *granted {
+            let hits = offer.min(request.target.saturating_sub(request.held));
             *granted += if deduct { account.deduct(hits) } else { hits };
         }
-        Answer {
+        TokenReply {
             granted: *granted,
             empty: account.left() == 0,
         }
@@ -207,9 +207,9 @@ impl<P: Copy + Ord> Rights<P> {
     /// get the odd one: the last right stays where it is until somebody needs it. Of two that both lack
     /// rights for a waiting request, one yields all and the other nothing: halves would go back and forth
     /// for ever.
-    fn offer(&self, left: u64, need: u64, asker_first: bool) -> u64 {
-        let lacking = self.largest_waiter > left;
-        match (lacking, need > 0 && asker_first) {
+    fn grantable(&self, left: u64, need: u64, has_priority: bool) -> u64 {
+        let is_short = self.largest_waiter > left;
+        match (is_short, need > 0 && has_priority) {
             (true, true) => left,
             (true, false) => 0,
             (false, _) if need == 0 => left / 2,
@@ -227,33 +227,33 @@ impl<P: Copy + Ord> Rights<P> {
         left: u64,
         (low_water, batch): (u64, u64),
         peers: impl IntoIterator<Item = (P, u64)>,
-    ) -> SmallVec<[(P, Ask); ASKED_MAX]> {
+    ) -> SmallVec<[(P, TokenRequest); REQUESTS_MAX]> {
         let need = self.largest_waiter.saturating_sub(left);
         if need == 0 && left >= low_water {
             return SmallVec::new();
         }
         let in_flight = self
-            .asked
+            .requests
             .iter()
-            .filter(|(_, asked)| !asked.empty && asked.retry_at > Some(now))
+            .filter(|(_, state)| !state.is_empty && state.retry_at > Some(now))
             .count();
         let mut richest: SmallVec<[(u64, P); 16]> = peers
             .into_iter()
-            .filter(|(peer, believed)| (need > 0 || *believed > 0) && self.may_ask(*peer, now))
-            .map(|(peer, believed)| (believed, peer))
+            .filter(|(peer, estimate)| (need > 0 || *estimate > 0) && self.may_request(*peer, now))
+            .map(|(peer, estimate)| (estimate, peer))
             .collect();
         richest.sort_unstable_by(|a, b| b.cmp(a));
-        richest.truncate(ASKED_MAX.saturating_sub(in_flight));
+        richest.truncate(REQUESTS_MAX.saturating_sub(in_flight));
         richest
             .into_iter()
-            .map(|(_, peer)| (peer, self.ask(peer, now, need, batch)))
+            .map(|(_, peer)| (peer, self.new_request(peer, now, need, batch)))
             .collect()
     }
 
     /// When the first of the asks that are in flight at `now` is due again, or a peer that was empty.
     #[must_use]
     pub fn poll_timeout(&self, now: Duration) -> Option<Duration> {
-        let retries = self.asked.iter().filter_map(|(_, asked)| asked.retry_at);
+        let retries = self.requests.iter().filter_map(|(_, state)| state.retry_at);
         retries.filter(|at| *at > now).min()
     }
 
@@ -261,36 +261,36 @@ impl<P: Copy + Ord> Rights<P> {
     /// is nowhere else, so who waits can be denied at once.
     pub fn is_exhausted(&self, live: impl IntoIterator<Item = P>) -> bool {
         let empty = |peer: P| {
-            self.asked
+            self.requests
                 .iter()
-                .any(|(other, asked)| *other == peer && asked.empty)
+                .any(|(other, state)| *other == peer && state.is_empty)
         };
         live.into_iter().all(empty)
     }
 
-    fn may_ask(&self, peer: P, now: Duration) -> bool {
-        let asked = self
-            .asked
+    fn may_request(&self, peer: P, now: Duration) -> bool {
+        let state = self
+            .requests
             .iter()
             .find(|(other, _)| *other == peer)
-            .map(|(_, asked)| asked);
-        asked.is_none_or(|asked| asked.retry_at <= Some(now))
+            .map(|(_, state)| state);
+        state.is_none_or(|state| state.retry_at <= Some(now))
     }
 
-    fn ask(&mut self, peer: P, now: Duration, need: u64, batch: u64) -> Ask {
-        let asked = value_of(&mut self.asked, peer);
+    fn new_request(&mut self, peer: P, now: Duration, need: u64, batch: u64) -> TokenRequest {
+        let state = entry_or_default(&mut self.requests, peer);
         // Of one that was empty no news is expected, and nobody waits for its answer.
-        let patience = if asked.empty {
+        let timeout = if state.is_empty {
             EMPTY_RETRY
         } else {
             RETRY_MIN
-                .saturating_mul(1 << asked.attempts.min(4))
+                .saturating_mul(1 << state.attempts.min(4))
                 .min(RETRY_MAX)
         };
-        asked.retry_at = Some(now.saturating_add(patience));
-        asked.attempts = asked.attempts.saturating_add(1);
-        let held = *value_of(&mut self.received, peer);
-        Ask {
+        state.retry_at = Some(now.saturating_add(timeout));
+        state.attempts = state.attempts.saturating_add(1);
+        let held = *entry_or_default(&mut self.received, peer);
+        TokenRequest {
             held,
             target: held.saturating_add(need.max(batch).max(1)),
             need,
@@ -298,20 +298,20 @@ impl<P: Copy + Ord> Rights<P> {
     }
 
     #[cfg(test)]
-    pub(super) fn with_rules(mut self, rules: impl Into<InForce>) -> Self {
-        self.rules = rules.into();
+    pub(super) fn with_rules(mut self, rules: impl Into<ActiveRules>) -> Self {
+        self.safety_rules = rules.into();
         self
     }
 }
 
-impl<P: Copy + Ord> Default for Rights<P> {
+impl<P: Copy + Ord> Default for TokenExchange<P> {
     fn default() -> Self {
         Self::new()
     }
 }
 
 /// The value of `peer`, made if absent.
-fn value_of<const N: usize, P: Copy + PartialEq, V: Default>(
+fn entry_or_default<const N: usize, P: Copy + PartialEq, V: Default>(
     map: &mut SmallVec<[(P, V); N]>,
     peer: P,
 ) -> &mut V {

@@ -4,12 +4,12 @@ use super::{EMPTY_RETRY, RETRY_MAX, RETRY_MIN};
 use crate::bounded::*;
 
 /// An account of a fixed allowance.
-struct Purse {
+struct FixedAccount {
     allowance: u64,
     consumed: u64,
 }
 
-impl Account for Purse {
+impl TokenAccount for FixedAccount {
     fn left(&self) -> u64 {
         self.allowance - self.consumed
     }
@@ -20,15 +20,15 @@ impl Account for Purse {
     }
 }
 
-fn purse(allowance: u64) -> Purse {
-    Purse {
+fn fixed_account(allowance: u64) -> FixedAccount {
+    FixedAccount {
         allowance,
         consumed: 0,
     }
 }
 
-fn ask(held: u64, target: u64, need: u64) -> Ask {
-    Ask { held, target, need }
+fn ask(held: u64, target: u64, need: u64) -> TokenRequest {
+    TokenRequest { held, target, need }
 }
 
 const NOW: Duration = Duration::from_millis(1);
@@ -46,21 +46,21 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
         (1, 1, 1),
         (0, 3, 0),
     ] {
-        let (mut rights, mut account) = (Rights::<u8>::new(), purse(left));
-        let answer = rights.handle_ask(1, ask(0, 100, need), true, &mut account);
+        let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(left));
+        let answer = exchange.handle_ask(1, ask(0, 100, need), true, &mut account);
         assert_eq!(
             answer,
-            Answer {
+            TokenReply {
                 granted: given,
                 empty: given == left
             },
             "left {left}, need {need}"
         );
-        assert_eq!((account.consumed, rights.admitted(account.consumed)), (given, 0));
+        assert_eq!((account.consumed, exchange.admitted(account.consumed)), (given, 0));
     }
-    let mut account = purse(9);
+    let mut account = fixed_account(9);
     assert_eq!(
-        Rights::<u8>::new()
+        TokenExchange::<u8>::new()
             .handle_ask(1, ask(0, 2, 0), true, &mut account)
             .granted,
         2
@@ -69,14 +69,14 @@ fn a_giver_grants_half_and_at_least_the_need_if_it_is_there() {
 
 #[test]
 fn a_repeated_or_replayed_ask_moves_nothing_twice() {
-    let (mut rights, mut account) = (Rights::<u8>::new(), purse(8));
-    assert_eq!(rights.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
-    assert_eq!(rights.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
-    assert_eq!(rights.handle_ask(1, ask(4, 12, 0), true, &mut account).granted, 6);
-    assert_eq!(rights.handle_ask(1, ask(0, 8, 8), true, &mut account).granted, 6);
+    let (mut exchange, mut account) = (TokenExchange::<u8>::new(), fixed_account(8));
+    assert_eq!(exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
+    assert_eq!(exchange.handle_ask(1, ask(0, 8, 0), true, &mut account).granted, 4);
+    assert_eq!(exchange.handle_ask(1, ask(4, 12, 0), true, &mut account).granted, 6);
+    assert_eq!(exchange.handle_ask(1, ask(0, 8, 8), true, &mut account).granted, 6);
     // One who claims to hold what was never granted gets nothing.
     assert_eq!(
-        rights.handle_ask(1, ask(7, 100, 9), true, &mut account).granted,
+        exchange.handle_ask(1, ask(7, 100, 9), true, &mut account).granted,
         6
     );
     assert_eq!(account.consumed, 6);
@@ -84,13 +84,13 @@ fn a_repeated_or_replayed_ask_moves_nothing_twice() {
 
 #[test]
 fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
-    let mut giver = Rights::<u8>::new();
+    let mut giver = TokenExchange::<u8>::new();
     giver.set_largest_waiter(5);
-    let mut account = purse(3);
+    let mut account = fixed_account(3);
     let refused = giver.handle_ask(1, ask(0, 9, 1), false, &mut account);
     assert_eq!(
         refused,
-        Answer {
+        TokenReply {
             granted: 0,
             empty: false
         }
@@ -98,16 +98,16 @@ fn of_two_that_lack_rights_the_lower_yields_all_and_the_higher_nothing() {
     assert_eq!(giver.handle_ask(1, ask(0, 9, 0), true, &mut account).granted, 0);
     assert_eq!(giver.handle_ask(1, ask(0, 9, 1), true, &mut account).granted, 3);
     // With enough for its own waiter it is no rival, whoever goes first.
-    let mut account = purse(6);
+    let mut account = fixed_account(6);
     assert_eq!(giver.handle_ask(2, ask(0, 9, 1), false, &mut account).granted, 3);
 }
 
 /// Serves the waiter of `hits` if the account can.
-fn serve(rights: &mut Rights<u8>, account: &mut Purse, hits: u64) -> bool {
+fn serve(exchange: &mut TokenExchange<u8>, account: &mut FixedAccount, hits: u64) -> bool {
     let served = account.left() >= hits;
     if served {
         account.deduct(hits);
-        rights.set_largest_waiter(0);
+        exchange.set_largest_waiter(0);
     }
     served
 }
@@ -115,8 +115,8 @@ fn serve(rights: &mut Rights<u8>, account: &mut Purse, hits: u64) -> bool {
 #[test]
 fn of_two_needs_that_only_one_can_have_one_is_served_and_the_other_denied_for_certain() {
     for (left_a, left_b) in (0..=5).map(|left| (left, 5 - left)) {
-        let (mut a, mut b) = (Rights::<u8>::new(), Rights::<u8>::new());
-        let (mut pa, mut pb) = (purse(left_a), purse(left_b));
+        let (mut a, mut b) = (TokenExchange::<u8>::new(), TokenExchange::<u8>::new());
+        let (mut pa, mut pb) = (fixed_account(left_a), fixed_account(left_b));
         a.set_largest_waiter(4);
         b.set_largest_waiter(4);
         let mut served = [false; 2];
@@ -155,95 +155,95 @@ fn of_two_needs_that_only_one_can_have_one_is_served_and_the_other_denied_for_ce
 
 #[test]
 fn grants_merge_by_maximum() {
-    let mut rights = Rights::<u8>::new();
+    let mut exchange = TokenExchange::<u8>::new();
     assert_eq!(
-        [(1, 5), (1, 3), (1, 5), (2, 4), (1, 6)].map(|(g, sum)| rights.handle_grant(g, sum)),
+        [(1, 5), (1, 3), (1, 5), (2, 4), (1, 6)].map(|(g, sum)| exchange.handle_grant(g, sum)),
         [5, 0, 0, 4, 1]
     );
-    assert_eq!(rights.allowance(10), 20);
+    assert_eq!(exchange.allowance(10), 20);
 }
 
 #[test]
 fn the_richest_are_asked_three_at_a_time_and_again_only_after_a_pause() {
-    let mut rights = Rights::<u8>::new();
+    let mut exchange = TokenExchange::<u8>::new();
     let peers = [(1, 5), (2, 9), (3, 0), (4, 7), (5, 6)];
-    assert!(rights.poll_asks(NOW, 1, (1, 4), peers).is_empty());
-    let asks = rights.poll_asks(NOW, 0, (1, 4), peers);
+    assert!(exchange.poll_asks(NOW, 1, (1, 4), peers).is_empty());
+    let asks = exchange.poll_asks(NOW, 0, (1, 4), peers);
     assert_eq!(asks.as_slice(), [2, 4, 5].map(|peer| (peer, ask(0, 4, 0))));
-    assert!(rights.poll_asks(NOW, 0, (1, 4), peers).is_empty());
+    assert!(exchange.poll_asks(NOW, 0, (1, 4), peers).is_empty());
     // An answer makes room for the next, and who is empty is not asked again.
-    rights.handle_answer(
+    exchange.handle_answer(
         4,
-        Answer {
+        TokenReply {
             granted: 0,
             empty: true,
         },
         NOW,
     );
     assert_eq!(
-        rights.poll_asks(NOW, 0, (1, 4), peers).as_slice(),
+        exchange.poll_asks(NOW, 0, (1, 4), peers).as_slice(),
         [(1, ask(0, 4, 0))]
     );
-    let retry = rights.poll_timeout(NOW).unwrap();
+    let retry = exchange.poll_timeout(NOW).unwrap();
     assert_eq!(retry, NOW + RETRY_MIN);
     assert_eq!(
-        rights.poll_asks(retry, 0, (1, 4), peers).as_slice(),
+        exchange.poll_asks(retry, 0, (1, 4), peers).as_slice(),
         [2, 5, 1].map(|peer| (peer, ask(0, 4, 0)))
     );
-    assert_eq!(rights.poll_timeout(retry).unwrap(), retry + RETRY_MIN * 2);
+    assert_eq!(exchange.poll_timeout(retry).unwrap(), retry + RETRY_MIN * 2);
 }
 
 #[test]
 fn a_denial_is_certain_once_all_live_peers_are_empty_and_until_something_is_heard() {
-    let mut rights = Rights::<u8>::new();
-    rights.set_largest_waiter(1);
-    assert!(rights.is_exhausted([]));
-    let asks = rights.poll_asks(NOW, 0, (1, 1), [(1, 0), (2, 0)]);
+    let mut exchange = TokenExchange::<u8>::new();
+    exchange.set_largest_waiter(1);
+    assert!(exchange.is_exhausted([]));
+    let asks = exchange.poll_asks(NOW, 0, (1, 1), [(1, 0), (2, 0)]);
     assert_eq!(
         asks.len(),
         2,
         "who waits asks even those believed to have nothing"
     );
-    rights.handle_answer(
+    exchange.handle_answer(
         1,
-        Answer {
+        TokenReply {
             granted: 0,
             empty: true,
         },
         NOW,
     );
-    assert!(!rights.is_exhausted([1, 2]));
-    assert!(rights.is_exhausted([1]));
-    rights.handle_answer(
+    assert!(!exchange.is_exhausted([1, 2]));
+    assert!(exchange.is_exhausted([1]));
+    exchange.handle_answer(
         2,
-        Answer {
+        TokenReply {
             granted: 0,
             empty: true,
         },
         NOW,
     );
-    assert!(rights.is_exhausted([1, 2]));
+    assert!(exchange.is_exhausted([1, 2]));
     assert!(
-        rights
+        exchange
             .poll_asks(NOW * 500, 0, (1, 1), [(1, 0), (2, 0)])
             .is_empty()
     );
     // They may have gained since, and what said so may have got lost.
-    assert_eq!(rights.poll_timeout(NOW), Some(NOW + EMPTY_RETRY));
+    assert_eq!(exchange.poll_timeout(NOW), Some(NOW + EMPTY_RETRY));
     for (at, asked) in [(NOW + EMPTY_RETRY, 2), (NOW + EMPTY_RETRY + RETRY_MAX, 0)] {
-        let again = rights.poll_asks(at, 0, (1, 1), [(1, 0), (2, 0)]);
-        assert_eq!((again.len(), rights.is_exhausted([1, 2])), (asked, true));
+        let again = exchange.poll_asks(at, 0, (1, 1), [(1, 0), (2, 0)]);
+        assert_eq!((again.len(), exchange.is_exhausted([1, 2])), (asked, true));
     }
-    rights.handle_gain_of(2);
-    assert!(!rights.is_exhausted([1, 2]));
-    assert_eq!(rights.handle_grant(1, 1), 1);
-    assert!(!rights.is_exhausted([1]));
+    exchange.handle_gain_of(2);
+    assert!(!exchange.is_exhausted([1, 2]));
+    assert_eq!(exchange.handle_grant(1, 1), 1);
+    assert!(!exchange.is_exhausted([1]));
 }
 
 #[test]
 fn the_low_water_mark_is_an_eighth_of_the_share_and_at_least_one() {
     assert_eq!(
-        [0, 1, 15, 16, 800].map(Rights::<u8>::low_water),
+        [0, 1, 15, 16, 800].map(TokenExchange::<u8>::low_water),
         [1, 1, 1, 2, 100]
     );
 }

@@ -1,6 +1,6 @@
 //! The token balance of one row in the counter table.
 
-use crate::bounded::tokens::Account;
+use crate::bounded::tokens::TokenAccount;
 use crate::counters::Counters;
 use crate::table::RowRef;
 
@@ -10,7 +10,7 @@ pub(crate) struct RowAccount<'a> {
     pub(super) row: RowRef,
 }
 
-impl Account for RowAccount<'_> {
+impl TokenAccount for RowAccount<'_> {
     fn left(&self) -> u64 {
         let view = self.counters.view(self.row);
         view.map_or(0, |view| view.rights())

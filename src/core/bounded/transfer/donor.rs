@@ -5,102 +5,102 @@ use weir_rules::Now;
 
 use super::account::RowAccount;
 use crate::bounded::priority;
-use crate::bounded::tokens::{Answer, Ask};
-use crate::bounded::transfer::{Known, Transfers, nothing};
+use crate::bounded::tokens::{TokenReply, TokenRequest};
+use crate::bounded::transfer::{KnownState, TokenTransfers, zero_grant};
 use crate::gossip::codec::TransferKind;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
 use crate::replica::ReplicaId;
 use crate::table::{RowRef, RowView};
 
-impl Transfers {
+impl TokenTransfers {
     /// Answers `asker`. What is granted was deducted before this returns.
-    pub(crate) fn handle_ask(
+    pub(crate) fn handle_request(
         &mut self,
-        known: Known<'_>,
-        asker: OriginIndex,
+        context: KnownState<'_>,
+        requester: OriginIndex,
         row: RowRef,
-        ask: Ask,
+        request: TokenRequest,
         now: Now,
-    ) -> Answer {
-        let view = known.counters.view(row).filter(|view| view.bounded);
-        let Some((view, asker)) = view.zip(known.origins.get(asker)) else {
-            return nothing(true);
+    ) -> TokenReply {
+        let view = context.counters.view(row).filter(|view| view.bounded);
+        let Some((view, requester)) = view.zip(context.origins.get(requester)) else {
+            return zero_grant(true);
         };
-        self.raise(known, row, &view);
-        let answer = self.grant(known, asker, row, &view, ask);
+        self.raise_allowance(context, row, &view);
+        let reply = self.grant(context, requester, row, &view, request);
         // Windows that were not decided in time have no rights to give, and are soon decided.
-        let may_grow = self.holdings.may_grow(view.key.window.start, now);
-        let empty = answer.empty && (self.leaving || !may_grow);
+        let may_grow = self.holdings.is_share_pending(view.key.window.start, now);
+        let empty = reply.empty && (self.is_leaving || !may_grow);
         if let Some(transfers) = self.rows.get_mut(&row) {
-            transfers.note_told(asker.hash(), empty);
+            transfers.record_reply(requester.hash(), empty);
         }
-        Answer { empty, ..answer }
+        TokenReply { empty, ..reply }
     }
 
-    fn grant(&mut self, known: Known<'_>, asker: &Origin, row: RowRef, view: &RowView, ask: Ask) -> Answer {
-        if !self.holdings.exist() {
-            return nothing(true);
+    fn grant(&mut self, context: KnownState<'_>, requester: &Origin, row: RowRef, view: &RowView, request: TokenRequest) -> TokenReply {
+        if !self.holdings.has_shares() {
+            return zero_grant(true);
         }
         let transfers = self.rows.entry(row).or_default();
-        let before = transfers.given_to(asker.hash());
-        if self.leaving || !transfers.may_grant_to(asker.hash()) {
-            return Answer {
+        let before = transfers.granted_locally_to(requester.hash());
+        if self.is_leaving || !transfers.may_grant_to(requester.hash()) {
+            return TokenReply {
                 granted: before,
                 empty: true,
             };
         }
-        let asker_first = goes_first(asker.id(), known.origins.me(), view);
-        let waiting = known.counters.waiting().largest(row);
+        let has_priority = outranks(requester.id(), context.origins.me(), view);
+        let waiting = context.counters.waiting().largest(row);
         let mut account = RowAccount {
-            counters: known.counters,
+            counters: context.counters,
             row,
         };
-        let answer = transfers.handle_ask((asker.hash(), ask), asker_first, waiting, &mut account);
-        if answer.granted > before {
-            self.stats.granted += answer.granted - before;
-            self.show_peers(known, row);
+        let reply = transfers.handle_request((requester.hash(), request), has_priority, waiting, &mut account);
+        if reply.granted > before {
+            self.stats.granted += reply.granted - before;
+            self.update_peer_count(context, row);
         }
-        answer
+        reply
     }
 
     /// Tells those who were told that there is nothing here that there is now: `left`. Where that is too little for
     /// a request that waits here, only those to whom this replica would yield it.
-    pub(crate) fn tell_askers(&mut self, known: Known<'_>, row: RowRef, view: &RowView, left: u64) {
-        if self.leaving || !self.holdings.exist() {
+    pub(crate) fn notify_requesters(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView, left: u64) {
+        if self.is_leaving || !self.holdings.has_shares() {
             return;
         }
-        let largest = known.counters.waiting().largest(row);
+        let largest = context.counters.waiting().largest(row);
         if left == 0 || left == largest {
             return;
         }
         let Some(transfers) = self.rows.get_mut(&row) else {
             return;
         };
-        let live = |asker| {
-            let mut live = known.origins.live();
-            live.find(|(_, origin)| origin.hash() == asker)
+        let live = |requester| {
+            let mut live = context.origins.live();
+            live.find(|(_, origin)| origin.hash() == requester)
         };
-        let mut told: SmallVec<[(OriginIndex, u64); 2]> = SmallVec::new();
-        for asker in transfers.take_told_empty(|asker| live(asker).is_some()) {
-            let Some((peer, origin)) = live(asker) else {
+        let mut notified: SmallVec<[(OriginIndex, u64); 2]> = SmallVec::new();
+        for requester in transfers.take_peers_to_notify(|requester| live(requester).is_some()) {
+            let Some((peer, origin)) = live(requester) else {
                 continue;
             };
-            if left < largest && !goes_first(origin.id(), known.origins.me(), view) {
-                transfers.note_told(asker, true);
+            if left < largest && !outranks(origin.id(), context.origins.me(), view) {
+                transfers.record_reply(requester, true);
                 continue;
             }
-            told.push((peer, transfers.given_to(asker)));
+            notified.push((peer, transfers.granted_locally_to(requester)));
         }
-        for (peer, granted) in told {
+        for (peer, granted) in notified {
             let empty = false;
-            self.tell(peer, view.key, TransferKind::Answer(Answer { granted, empty }));
+            self.send(peer, view.key, TransferKind::Answer(TokenReply { granted, empty }));
         }
     }
 }
 
 /// Of two that both lack rights of a row, whether it is `asker` that gets what the other has.
-fn goes_first(asker: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
+fn outranks(requester: &ReplicaId, me: &ReplicaId, view: &RowView) -> bool {
     let rank = |id| (priority(id, view.key.key, view.key.window), id);
-    rank(asker) > rank(me)
+    rank(requester) > rank(me)
 }

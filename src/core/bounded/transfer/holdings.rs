@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use weir_rules::{Now, UnixMillis};
 
-use super::Known;
+use super::KnownState;
 use super::row_transfers::RowTransfers;
 use crate::bounded::share_source::Shares as _;
 use crate::bounded::tokens::allowance;
@@ -24,7 +24,7 @@ pub(super) struct Holdings {
     /// Without it nothing moves.
     shares: Option<Arc<ShareTable>>,
     /// Whose rows are this replica's own beside its own, and their hashes.
-    inherited: Vec<(ReplicaId, u64)>,
+    predecessors: Vec<(ReplicaId, u64)>,
 }
 
 impl Holdings {
@@ -34,38 +34,38 @@ impl Holdings {
     }
 
     /// Whether this replica takes shares at all.
-    pub(super) fn exist(&self) -> bool {
+    pub(super) fn has_shares(&self) -> bool {
         self.shares.is_some()
     }
 
     /// The rows of `replica` are this one's own from now on.
     pub(super) fn inherit(&mut self, replica: &ReplicaId) {
-        if self.inherited.iter().all(|(id, _)| id != replica) {
-            self.inherited.push((replica.clone(), replica_hash(replica)));
+        if self.predecessors.iter().all(|(id, _)| id != replica) {
+            self.predecessors.push((replica.clone(), replica_hash(replica)));
         }
     }
 
     /// Forgets those of whom nothing is left that could be spent.
-    pub(super) fn forget_spent(&mut self, origins: &Origins) {
+    pub(super) fn prune_predecessors(&mut self, origins: &Origins) {
         let shares = self.shares.as_ref();
-        self.inherited.retain(|(id, _)| {
+        self.predecessors.retain(|(id, _)| {
             shares.is_some_and(|shares| shares.holds(id)) || origins.index_of(id).is_some()
         });
     }
 
     /// Whether this replica may yet take a share of windows that start at `start`.
-    pub(super) fn may_grow(&self, start: UnixMillis, now: Now) -> bool {
+    pub(super) fn is_share_pending(&self, start: UnixMillis, now: Now) -> bool {
         let is_undecided = |shares: &Arc<ShareTable>| !shares.is_decided(start);
         self.shares.as_ref().is_some_and(is_undecided) && now.wall < start.plus(DECISION_GRACE)
     }
 
     /// Whether this replica goes on alone with windows that start at `start`, which others may have spent from before.
-    pub(super) fn resumes(&self, start: UnixMillis) -> bool {
+    pub(super) fn resumes_alone(&self, start: UnixMillis) -> bool {
         self.shares.as_ref().is_some_and(|shares| shares.resumes(start))
     }
 
     /// The share of a row that `peer` would have if it went by the same members.
-    pub(super) fn estimate(&self, peer: &ReplicaId, limit: u64, row: &RowView) -> Option<u64> {
+    pub(super) fn estimate_share(&self, peer: &ReplicaId, limit: u64, row: &RowView) -> Option<u64> {
         let shares = self.shares.as_ref()?;
         shares.estimate(peer, limit, row.key.key, row.key.window)
     }
@@ -73,7 +73,7 @@ impl Holdings {
     /// What this replica may consume of a row in all, given its `transfers`: docs/internals/bounded.md, §5.
     pub(super) fn allowance(
         &self,
-        known: Known<'_>,
+        context: KnownState<'_>,
         row: RowRef,
         view: &RowView,
         transfers: Option<&RowTransfers>,
@@ -81,17 +81,17 @@ impl Holdings {
         let (Some(shares), Some(limit)) = (&self.shares, view.limit) else {
             return 0;
         };
-        let own = known.origins.me();
-        let counts = |holder: &ReplicaId| holder == own || self.inherited.iter().any(|(id, _)| id == holder);
-        let share = shares.share_of(counts, limit, view.key.key, view.key.window);
+        let own = context.origins.me();
+        let is_held = |holder: &ReplicaId| holder == own || self.predecessors.iter().any(|(id, _)| id == holder);
+        let share = shares.share_of(is_held, limit, view.key.key, view.key.window);
         let granted_to_me = transfers.map_or(0, RowTransfers::received);
         let granted_to_others = self
-            .inherited
+            .predecessors
             .iter()
             .map(|(_, hash)| transfers.map_or(0, |transfers| transfers.granted_to(*hash)));
-        let state = known.rows.get(row);
-        let consumed_by_others = self.inherited.iter().map(|(id, _)| {
-            let index = known.origins.index_of(id);
+        let state = context.rows.get(row);
+        let consumed_by_others = self.predecessors.iter().map(|(id, _)| {
+            let index = context.origins.index_of(id);
             let peer = index.and_then(|index| state?.peer(index));
             peer.map_or(0, |peer| peer.count())
         });

@@ -23,11 +23,11 @@ use std::time::Duration;
 use smallvec::SmallVec;
 use weir_rules::{RowKey, UnixMillis};
 
-use super::tokens::Answer;
+use super::tokens::TokenReply;
 use crate::bounded::{ShareTable, replica_hash};
 use crate::gossip::codec::{Grant, Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::context::Known;
+use crate::gossip::rows::context::KnownState;
 use crate::gossip::rows::origin::{Origin, Origins};
 use crate::gossip::rows::row::RowState;
 use crate::replica::ReplicaId;
@@ -53,12 +53,12 @@ pub struct TransferStats {
 }
 
 /// The transfers of all rows.
-pub(crate) struct Transfers {
+pub(crate) struct TokenTransfers {
     holdings: Holdings,
     /// Every live peer understands frames that move rights.
-    is_understood: bool,
+    is_supported: bool,
     /// Nothing is asked for or granted any more.
-    leaving: bool,
+    is_leaving: bool,
     /// Gone through in the order of the rows, so that a simulation can be repeated.
     rows: HashMap<RowRef, RowTransfers>,
     /// When rows look again for rights that somebody waits for.
@@ -68,12 +68,12 @@ pub(crate) struct Transfers {
     stats: TransferStats,
 }
 
-impl Transfers {
+impl TokenTransfers {
     pub(crate) fn new() -> Self {
         Self {
             holdings: Holdings::default(),
-            is_understood: true,
-            leaving: false,
+            is_supported: true,
+            is_leaving: false,
             rows: HashMap::new(),
             retries: BTreeSet::new(),
             outgoing: BTreeMap::new(),
@@ -87,24 +87,24 @@ impl Transfers {
     }
 
     /// Whether every live peer understands frames that move rights.
-    pub(crate) fn set_understood(&mut self, is_understood: bool) {
-        self.is_understood = is_understood;
+    pub(crate) fn set_supported(&mut self, is_supported: bool) {
+        self.is_supported = is_supported;
     }
 
     /// This replica leaves: it asks nobody, since what it were granted would be lost to the others until its heir has
     /// it, and grants nothing.
     pub(crate) fn handle_leave(&mut self) {
-        self.leaving = true;
+        self.is_leaving = true;
     }
 
     /// Whether requests of this replica may lack rights at all.
-    pub(crate) fn are_possible(&self) -> bool {
-        self.holdings.exist()
+    pub(crate) fn has_shares(&self) -> bool {
+        self.holdings.has_shares()
     }
 
     /// Whether asks and answers of peers are heeded.
-    pub(crate) fn are_open(&self) -> bool {
-        self.holdings.exist() && self.is_understood
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.holdings.has_shares() && self.is_supported
     }
 
     /// When the next row looks again, or something is to be sent.
@@ -155,24 +155,24 @@ impl Transfers {
 
     /// A share of the windows that start at `start` was decided: rows that were made before get theirs, and
     /// whoever was told that there is nothing here hears that there is.
-    pub(crate) fn reassess(&mut self, known: Known<'_>, start: UnixMillis) {
-        known.counters.reassess(start, |row, view| {
+    pub(crate) fn apply_share(&mut self, context: KnownState<'_>, start: UnixMillis) {
+        context.counters.reassess(start, |row, view| {
             // First: from the moment that it has its rights, requests spend them.
-            self.charge_former(known, row, view);
-            self.allowance(known, row, view)
+            self.charge_departed(context, row, view);
+            self.allowance(context, row, view)
         });
-        self.review(known, |window_start| window_start == start);
+        self.refresh_rows(context, |window_start| window_start == start);
     }
 
     /// Of a window that this replica resumes alone, all rights are its own: those too that replicas which are gone had
     /// spent. Whatever they consumed and no grant covers is taken off, as if this replica had granted it to them.
-    pub(crate) fn charge_former(&mut self, known: Known<'_>, row: RowRef, view: &RowView) {
-        if !view.bounded || !self.holdings.resumes(view.key.window.start) {
+    pub(crate) fn charge_departed(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) {
+        if !view.bounded || !self.holdings.resumes_alone(view.key.window.start) {
             return;
         }
-        let peers = known.rows.get(row).map_or(&[][..], RowState::peers);
+        let peers = context.rows.get(row).map_or(&[][..], RowState::peers);
         let gone = peers.iter().filter_map(|peer| {
-            let origin = known.origins.get(peer.origin())?;
+            let origin = context.origins.get(peer.origin())?;
             (!origin.is_live()).then(|| (peer.count(), origin.hash()))
         });
         let mut gone: SmallVec<[(u64, u64); 8]> = gone.collect();
@@ -181,69 +181,69 @@ impl Transfers {
         let transfers = self.rows.entry(row).or_default();
         let covered = gone
             .into_iter()
-            .map(|(consumed, former)| transfers.cover(former, consumed))
+            .map(|(consumed, departed)| transfers.grant_retroactively(departed, consumed))
             .fold(0, u64::saturating_add);
         if covered > 0 {
-            known.counters.consume(row, covered);
-            self.show_peers(known, row);
+            context.counters.consume(row, covered);
+            self.update_peer_count(context, row);
         }
     }
 
     /// From now on the rows of these replicas are this one's own.
-    pub(crate) fn inherit(&mut self, known: Known<'_>, replicas: &[ReplicaId]) {
-        for replica in replicas.iter().filter(|replica| *replica != known.origins.me()) {
+    pub(crate) fn inherit(&mut self, context: KnownState<'_>, replicas: &[ReplicaId]) {
+        for replica in replicas.iter().filter(|replica| *replica != context.origins.me()) {
             self.holdings.inherit(replica);
         }
-        self.review(known, |_| true);
+        self.refresh_rows(context, |_| true);
     }
 
     /// Forgets those whom this replica inherited from and of whom nothing is left that could be spent.
-    pub(crate) fn forget_spent(&mut self, origins: &Origins) {
-        self.holdings.forget_spent(origins);
+    pub(crate) fn prune_predecessors(&mut self, origins: &Origins) {
+        self.holdings.prune_predecessors(origins);
     }
 
     /// These replicas have inherited: that they were empty proves nothing any more.
-    pub(crate) fn note_heirs(&mut self, known: Known<'_>, heirs: &[ReplicaId]) {
-        let hashes: Vec<u64> = heirs.iter().map(replica_hash).collect();
+    pub(crate) fn record_successors(&mut self, context: KnownState<'_>, successors: &[ReplicaId]) {
+        let hashes: Vec<u64> = successors.iter().map(replica_hash).collect();
         for row in self.rows_where(|_, _| true) {
             if let Some(transfers) = self.rows.get_mut(&row) {
-                hashes.iter().for_each(|hash| transfers.note_gain_of(*hash));
+                hashes.iter().for_each(|hash| transfers.record_gain(*hash));
             }
-            self.reopen(known, row);
+            self.clear_exhausted(context, row);
         }
     }
 
     /// Looks anew at the rows with transfers whose windows start at one of `starts`: this replica's rights may
     /// have risen, and those who asked in vain are told.
-    fn review(&mut self, known: Known<'_>, starts: impl Fn(UnixMillis) -> bool) {
+    fn refresh_rows(&mut self, context: KnownState<'_>, starts: impl Fn(UnixMillis) -> bool) {
         let of_start = |row: &RowRef, _: &RowTransfers| {
-            let window = known.counters.window_of(*row);
+            let window = context.counters.window_of(*row);
             window.is_some_and(|window| starts(window.start))
         };
         for row in self.rows_where(of_start) {
-            let Some(view) = known.counters.view(row).filter(|view| view.bounded) else {
+            let Some(view) = context.counters.view(row).filter(|view| view.bounded) else {
                 continue;
             };
-            self.reopen(known, row);
-            let left = self.raise(known, row, &view);
+            self.clear_exhausted(context, row);
+            let left = self.raise_allowance(context, row, &view);
             // Its allowance may have been raised before: rows that were made without a share are told first.
-            self.tell_askers(known, row, &view, left);
+            self.notify_requesters(context, row, &view, left);
         }
     }
 
     // What membership shows.
 
     /// These peers were out of reach: what they said before, and what they did not hear since, is of no use.
-    pub(crate) fn doubt(&mut self, origins: &Origins, peers: &[OriginIndex]) {
+    pub(crate) fn reset_peers(&mut self, origins: &Origins, peers: &[OriginIndex]) {
         let peers = peers.iter().filter_map(|peer| origins.get(*peer));
         let hashes: SmallVec<[u64; 4]> = peers.map(Origin::hash).collect();
         for transfers in self.rows.values_mut() {
-            hashes.iter().for_each(|hash| transfers.note_gain_of(*hash));
+            hashes.iter().for_each(|hash| transfers.record_gain(*hash));
         }
     }
 
     /// Has `peer` told something of a row, with all else that it is told.
-    pub(crate) fn tell(&mut self, peer: OriginIndex, key: RowKey, kind: TransferKind) {
+    pub(crate) fn send(&mut self, peer: OriginIndex, key: RowKey, kind: TransferKind) {
         let outgoing = self.outgoing.entry(peer).or_default();
         outgoing.push(Transfer { key, kind });
     }
@@ -251,49 +251,49 @@ impl Transfers {
     // What is known of a row has changed: decisions see it, and those who wait hear of it.
 
     /// Takes in what the row of `giver` says that it granted, and to whom.
-    pub(crate) fn note_grants(
+    pub(crate) fn merge_grants(
         &mut self,
-        known: Known<'_>,
+        context: KnownState<'_>,
         row: RowRef,
-        giver: OriginIndex,
+        grantor: OriginIndex,
         grants: &[Grant],
     ) {
-        let Some(hash) = known.origins.get(giver).map(Origin::hash) else {
+        let Some(hash) = context.origins.get(grantor).map(Origin::hash) else {
             return;
         };
         if grants.is_empty() {
             return;
         }
-        let me = known.origins.own().hash();
+        let me = context.origins.local().hash();
         let transfers = self.rows.entry(row).or_default();
-        let mut news = false;
+        let mut is_changed = false;
         for grant in grants {
-            if !transfers.hear(giver, *grant) {
+            if !transfers.merge_grant(grantor, *grant) {
                 continue;
             }
-            news = true;
+            is_changed = true;
             if grant.taker == me {
-                self.stats.received += transfers.receive(hash, grant.hits);
+                self.stats.received += transfers.receive_grant(hash, grant.hits);
             } else {
-                transfers.note_gain_of(grant.taker);
+                transfers.record_gain(grant.taker);
             }
         }
-        if news {
-            self.reopen(known, row);
-            if let Some(view) = known.counters.view(row).filter(|view| view.bounded) {
-                self.raise(known, row, &view);
+        if is_changed {
+            self.clear_exhausted(context, row);
+            if let Some(view) = context.counters.view(row).filter(|view| view.bounded) {
+                self.raise_allowance(context, row, &view);
             }
-            self.show_peers(known, row);
+            self.update_peer_count(context, row);
         }
     }
 
     /// Lets decisions see that a peer's count of `row` has risen by `hits`. Outside of bounded mode that is an addition,
     /// which keeps an inherited count and takes the same time for any number of replicas.
-    pub(crate) fn show_increase(&self, known: Known<'_>, row: RowRef, hits: u64) {
-        if self.rows.contains_key(&row) || !known.counters.is_plain_sum(row) {
-            self.show_peers(known, row);
+    pub(crate) fn add_peer_count(&self, context: KnownState<'_>, row: RowRef, hits: u64) {
+        if self.rows.contains_key(&row) || !context.counters.is_plain_sum(row) {
+            self.update_peer_count(context, row);
         } else {
-            known.counters.add_peers(row, hits);
+            context.counters.add_peers(row, hits);
         }
     }
 
@@ -301,68 +301,68 @@ impl Transfers {
     /// this replica gave away in it, so what the takers admitted of that is not added again; together they are
     /// what the cluster admitted. Of a row whose rights are exhausted, so much that all that is not left here
     /// counts as admitted: nobody waits for what cannot come.
-    pub(crate) fn show_peers(&self, known: Known<'_>, row: RowRef) {
-        let Some(state) = known.rows.get(row) else { return };
-        if known.counters.is_register(row) {
+    pub(crate) fn update_peer_count(&self, context: KnownState<'_>, row: RowRef) {
+        let Some(state) = context.rows.get(row) else { return };
+        if context.counters.is_register(row) {
             let counts = state.peers().iter().map(|peer| peer.count());
-            return known.counters.store_peers(row, counts.max().unwrap_or(0));
+            return context.counters.store_peers(row, counts.max().unwrap_or(0));
         }
         let sum = state.peers_sum();
         let transfers = self.rows.get(&row);
-        let Some((transfers, view)) = transfers.zip(known.counters.view(row)) else {
-            return known.counters.store_peers(row, sum);
+        let Some((transfers, view)) = transfers.zip(context.counters.view(row)) else {
+            return context.counters.store_peers(row, sum);
         };
         let Some(limit) = view.limit.filter(|_| view.bounded) else {
-            return known.counters.store_peers(row, sum);
+            return context.counters.store_peers(row, sum);
         };
-        let given = transfers.granted_in_all();
+        let given = transfers.total_granted();
         if transfers.is_exhausted() {
             let gone = limit.saturating_sub(view.allowance.max(view.own));
             let shown = sum.saturating_sub(given).max(gone);
-            known.counters.replace_peers(row, shown);
+            context.counters.replace_peers(row, shown);
         } else {
             // What was given and is not known to be spent may come back: it stops nobody.
-            known.counters.replace_peers_less(row, sum, given);
+            context.counters.replace_peers_less(row, sum, given);
         }
     }
 
     /// Raises the allowance of `row` to what it has come to, and wakes who waits for it. Returns the rights left.
-    fn raise(&mut self, known: Known<'_>, row: RowRef, view: &RowView) -> u64 {
-        let to = self.allowance(known, row, view);
+    fn raise_allowance(&mut self, context: KnownState<'_>, row: RowRef, view: &RowView) -> u64 {
+        let to = self.allowance(context, row, view);
         if to <= view.allowance {
             return view.rights();
         }
-        known.counters.raise_and_wake(row, view.allowance, to);
+        context.counters.raise_and_wake(row, view.allowance, to);
         let left = to.saturating_sub(view.own);
-        self.tell_askers(known, row, view, left);
+        self.notify_requesters(context, row, view, left);
         left
     }
 
-    fn allowance(&self, known: Known<'_>, row: RowRef, view: &RowView) -> u64 {
-        self.holdings.allowance(known, row, view, self.rows.get(&row))
+    fn allowance(&self, context: KnownState<'_>, row: RowRef, view: &RowView) -> u64 {
+        self.holdings.allowance(context, row, view, self.rows.get(&row))
     }
 
     /// Something was gained, here or elsewhere: who lacks rights of `row` may look for them again.
-    fn reopen(&mut self, known: Known<'_>, row: RowRef) {
-        if self.rows.get_mut(&row).is_some_and(RowTransfers::reopen) {
+    fn clear_exhausted(&mut self, context: KnownState<'_>, row: RowRef) {
+        if self.rows.get_mut(&row).is_some_and(RowTransfers::clear_exhausted) {
             self.stats.exhausted -= 1;
-            self.show_peers(known, row);
+            self.update_peer_count(context, row);
         }
     }
 
     /// The rows with transfers that are `concerned`, in their order: what is done for them can be repeated.
-    fn rows_where(&self, is_concerned: impl Fn(&RowRef, &RowTransfers) -> bool) -> Vec<RowRef> {
-        let concerned = self
+    fn rows_where(&self, is_selected: impl Fn(&RowRef, &RowTransfers) -> bool) -> Vec<RowRef> {
+        let selected = self
             .rows
             .iter()
-            .filter(|(row, transfers)| is_concerned(row, transfers));
-        let mut rows: Vec<RowRef> = concerned.map(|(row, _)| *row).collect();
+            .filter(|(row, transfers)| is_selected(row, transfers));
+        let mut rows: Vec<RowRef> = selected.map(|(row, _)| *row).collect();
         rows.sort_unstable();
         rows
     }
 }
 
 /// The answer of one that has nothing to give: never, if it is `empty`.
-pub(crate) fn nothing(empty: bool) -> Answer {
-    Answer { granted: 0, empty }
+pub(crate) fn zero_grant(empty: bool) -> TokenReply {
+    TokenReply { granted: 0, empty }
 }

@@ -12,7 +12,7 @@ use bincode::{Decode, Encode};
 use weir_rules::Now;
 
 use super::ClientStore;
-use super::table::{ReadOptions, Stream};
+use super::table::{ReadOptions, RecordStream};
 use crate::bounded::replica_hash;
 use crate::decide::Limiter;
 use crate::replica::ReplicaId;
@@ -24,17 +24,17 @@ const DECODED_BYTES_MAX: usize = 128 << 10;
 /// The bytes of a message besides its records.
 const OVERHEAD_BYTES: usize = 48;
 /// The most unacknowledged batches of one stream to one follower.
-const WINDOW: usize = 16;
+const IN_FLIGHT_MAX: usize = 16;
 /// The most reads of one log in one poll.
-const READS_MAX: usize = 4 * WINDOW;
+const READS_MAX: usize = 4 * IN_FLIGHT_MAX;
 /// The least time before a message is repeated: above the round-trip time between regions.
 const RESEND_AFTER: Duration = Duration::from_millis(400);
-/// The most. It is below [`STALL`], so that one lost window does not end a catch-up.
+/// The most. It is below [`STALL_TIMEOUT`], so that one lost window does not end a catch-up.
 const RESEND_AFTER_MAX: Duration = Duration::from_secs(2);
-/// Fewer new names than [`WINDOW`] wait this long for more, to fill a datagram.
-const COALESCE: Duration = Duration::from_millis(50);
+/// Fewer new names than [`IN_FLIGHT_MAX`] wait this long for more, to fill a datagram.
+const COALESCE_DELAY: Duration = Duration::from_millis(50);
 /// A joining node stops waiting for records after this time without any.
-const STALL: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time between the sweeps of two shards.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -43,11 +43,11 @@ struct Message {
     from: u64,
     /// Another incarnation at the same address must not acknowledge it.
     to: u64,
-    body: Body,
+    body: MessageBody,
 }
 
 #[derive(Encode, Decode)]
-enum Body {
+enum MessageBody {
     Batch {
         stream: u8,
         after: u64,
@@ -62,11 +62,11 @@ enum Body {
         is_ready: bool,
     },
     SyncedAck,
-    Question {
+    Query {
         id: u64,
         bytes: Vec<u8>,
     },
-    Answer {
+    Reply {
         id: u64,
         bytes: Vec<u8>,
     },
@@ -74,12 +74,12 @@ enum Body {
 
 /// The other end of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct SyncPeer {
     id: u64,
     address: SocketAddr,
 }
 
-impl Endpoint {
+impl SyncPeer {
     /// Creates the endpoint of `replica`.
     #[must_use]
     pub fn new(replica: &ReplicaId, address: SocketAddr) -> Self {
@@ -91,7 +91,7 @@ impl Endpoint {
 
     /// Returns whether it belongs to `replica`.
     #[must_use]
-    pub fn is(self, replica: &ReplicaId) -> bool {
+    pub fn is_replica(self, replica: &ReplicaId) -> bool {
         self.id == replica_hash(replica)
     }
 }
@@ -100,11 +100,11 @@ impl Endpoint {
 #[derive(Debug, PartialEq, Eq)]
 pub struct SurveyMessage {
     /// The sender of a received message, or the recipient of one to send.
-    pub peer: Endpoint,
+    pub peer: SyncPeer,
     /// Chosen by the node that asks.
     pub id: u64,
     /// Otherwise it is the question.
-    pub is_answer: bool,
+    pub is_reply: bool,
     /// The encoded question or answer.
     pub bytes: Vec<u8>,
 }
@@ -122,13 +122,13 @@ pub struct SyncContext {
 
 /// See the module.
 pub struct ClientSync {
-    me: u64,
+    local_id: u64,
     limiter: Arc<Limiter>,
     batch_bytes_max: usize,
     followers: Vec<Follower>,
     /// The peers whose follower this node is.
     sources: Vec<u64>,
-    /// The peers that have sent [`Body::Synced`].
+    /// The peers that have sent [`MessageBody::Synced`].
     synced_by: BTreeSet<u64>,
     is_synced_by_ready_peer: bool,
     /// When the last batch arrived, or the sources changed.
@@ -139,27 +139,27 @@ pub struct ClientSync {
 }
 
 struct Follower {
-    peer: Endpoint,
+    peer: SyncPeer,
     cursors: [Cursor; ClientStore::STREAMS],
-    /// When to send [`Body::Synced`] next; `None` once it is acknowledged.
-    notify_at: Option<Duration>,
+    /// When to send [`MessageBody::Synced`] next; `None` once it is acknowledged.
+    send_synced_at: Option<Duration>,
 }
 
 /// The progress of one follower in one log.
 struct Cursor {
-    sent: u64,
+    sent_version: u64,
     /// The head of the log when the follower was added.
-    initial: u64,
+    initial_head: u64,
     /// The unacknowledged batches, by the version in front of each.
-    in_flight: BTreeMap<u64, InFlight>,
+    in_flight: BTreeMap<u64, SentBatch>,
     /// Follows the round-trip time, so that duplicates do not overload a busy follower.
     resend_after: Duration,
     coalesces_until: Duration,
 }
 
-struct InFlight {
+struct SentBatch {
     /// The last version of the batch.
-    to: u64,
+    last_version: u64,
     sent_at: Duration,
     /// Its acknowledgment says nothing about the round-trip time (Karn's algorithm).
     is_resent: bool,
@@ -167,7 +167,7 @@ struct InFlight {
 
 /// When the records of a stream are sent.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
+enum SendPace {
     Urgent,
     Coalesced,
     /// A joining node passes on the names that it receives only once it is ready.
@@ -175,11 +175,11 @@ enum Pace {
 }
 
 impl ClientSync {
-    /// Creates the state of the replica `me`, whose messages should not exceed `message_bytes`.
+    /// Creates the state of the replica `local_id`, whose messages should not exceed `message_bytes`.
     #[must_use]
     pub fn new(me: &ReplicaId, limiter: Arc<Limiter>, message_bytes: usize) -> Self {
         Self {
-            me: replica_hash(me),
+            local_id: replica_hash(me),
             limiter,
             batch_bytes_max: message_bytes.saturating_sub(OVERHEAD_BYTES),
             followers: Vec::new(),
@@ -200,9 +200,9 @@ impl ClientSync {
     }
 
     /// Sets the live peers that speak this protocol.
-    pub fn set_peers(&mut self, mut ring: Vec<Endpoint>, now: Now) {
+    pub fn set_peers(&mut self, mut ring: Vec<SyncPeer>, now: Now) {
         // The ring without this node, starting with its successor.
-        ring.sort_unstable_by_key(|peer| peer.id.wrapping_sub(self.me));
+        ring.sort_unstable_by_key(|peer| peer.id.wrapping_sub(self.local_id));
         let distances = [0, 1, ring.len().isqrt().max(2)];
         let wanted: Vec<_> = distances.iter().filter_map(|at| ring.get(*at)).copied().collect();
         let sources = distances.iter().filter_map(|at| ring.iter().rev().nth(*at));
@@ -216,7 +216,7 @@ impl ClientSync {
                 self.followers.push(Follower {
                     peer,
                     cursors: self.limiter.clients().store().streams().map(Cursor::new),
-                    notify_at: Some(Duration::ZERO),
+                    send_synced_at: Some(Duration::ZERO),
                 });
             }
         }
@@ -225,21 +225,21 @@ impl ClientSync {
     /// Handles a message from `address`, and ignores a malformed one. Returns it if it belongs to a survey.
     pub fn handle_message(&mut self, address: SocketAddr, bytes: &[u8], now: Now) -> Option<SurveyMessage> {
         let message = decode(bytes)?;
-        if message.to != self.me {
+        if message.to != self.local_id {
             return None;
         }
-        let peer = Endpoint {
+        let peer = SyncPeer {
             id: message.from,
             address,
         };
-        let survey = |id, is_answer, bytes| SurveyMessage {
+        let survey = |id, is_reply, bytes| SurveyMessage {
             peer,
             id,
-            is_answer,
+            is_reply,
             bytes,
         };
         match message.body {
-            Body::Batch {
+            MessageBody::Batch {
                 stream,
                 after,
                 records,
@@ -250,27 +250,27 @@ impl ClientSync {
                 streams
                     .get(usize::from(stream))?
                     .merge_encoded(&records, peer.id, now.wall);
-                clients.activate();
+                clients.sync_rule_table();
                 self.progress_at = now.monotonic;
-                self.send(peer, Body::Ack { stream, after });
+                self.send(peer, MessageBody::Ack { stream, after });
             }
-            Body::Ack { stream, after } => {
+            MessageBody::Ack { stream, after } => {
                 let cursor = self.follower(peer)?.cursors.get_mut(usize::from(stream))?;
                 let batch = cursor.in_flight.remove(&after).filter(|batch| !batch.is_resent)?;
                 let round_trip = now.monotonic.saturating_sub(batch.sent_at);
                 cursor.resend_after = (3 * round_trip).clamp(RESEND_AFTER, RESEND_AFTER_MAX);
             }
-            Body::Synced { is_ready } => {
+            MessageBody::Synced { is_ready } => {
                 self.is_synced_by_ready_peer |= is_ready;
                 // Only a joining node needs these, and it meets few peers.
                 if !self.is_synced_by_ready_peer && self.synced_by.len() < READS_MAX {
                     self.synced_by.insert(peer.id);
                 }
-                self.send(peer, Body::SyncedAck);
+                self.send(peer, MessageBody::SyncedAck);
             }
-            Body::SyncedAck => self.follower(peer)?.notify_at = None,
-            Body::Question { id, bytes } => return Some(survey(id, false, bytes)),
-            Body::Answer { id, bytes } => return Some(survey(id, true, bytes)),
+            MessageBody::SyncedAck => self.follower(peer)?.send_synced_at = None,
+            MessageBody::Query { id, bytes } => return Some(survey(id, false, bytes)),
+            MessageBody::Reply { id, bytes } => return Some(survey(id, true, bytes)),
         }
         None
     }
@@ -278,9 +278,9 @@ impl ClientSync {
     /// Queues a question or an answer. It is not repeated.
     pub fn send_survey(&mut self, message: SurveyMessage) {
         let (id, bytes) = (message.id, message.bytes);
-        let body = match message.is_answer {
-            true => Body::Answer { id, bytes },
-            false => Body::Question { id, bytes },
+        let body = match message.is_reply {
+            true => MessageBody::Reply { id, bytes },
+            false => MessageBody::Query { id, bytes },
         };
         self.send(message.peer, body);
     }
@@ -300,30 +300,30 @@ impl ClientSync {
                 except_from: Some(peer.id),
                 has_names: context.is_encrypted,
             };
-            let mut send = |body| self.outbox.push_back(encode(self.me, peer, body));
+            let mut send = |body| self.outbox.push_back(encode(self.local_id, peer, body));
             for ((index, stream), cursor) in (0_u8..).zip(streams).zip(&mut follower.cursors) {
                 let pace = match (usize::from(index), context.is_ready) {
-                    _ if context.is_leaving => Pace::Urgent,
-                    (ClientStore::PROFILES, false) => Pace::InitialOnly,
-                    (ClientStore::PROFILES, true) => Pace::Coalesced,
-                    _ => Pace::Urgent,
+                    _ if context.is_leaving => SendPace::Urgent,
+                    (ClientStore::PROFILES, false) => SendPace::InitialOnly,
+                    (ClientStore::PROFILES, true) => SendPace::Coalesced,
+                    _ => SendPace::Urgent,
                 };
                 has_more |= cursor.poll(stream, options, pace, now.monotonic, |after, records| {
-                    send(Body::Batch {
+                    send(MessageBody::Batch {
                         stream: index,
                         after,
                         records,
                     });
                 });
             }
-            if follower.notify_at.is_some_and(|at| at <= now.monotonic)
+            if follower.send_synced_at.is_some_and(|at| at <= now.monotonic)
                 && follower
                     .cursors
                     .iter()
-                    .all(|cursor| cursor.has_delivered(cursor.initial))
+                    .all(|cursor| cursor.has_delivered(cursor.initial_head))
             {
-                follower.notify_at = Some(now.monotonic + RESEND_AFTER);
-                send(Body::Synced {
+                follower.send_synced_at = Some(now.monotonic + RESEND_AFTER);
+                send(MessageBody::Synced {
                     is_ready: context.is_ready,
                 });
             }
@@ -341,7 +341,7 @@ impl ClientSync {
     pub fn is_caught_up(&self, now: Now) -> bool {
         self.is_synced_by_ready_peer
             || self.sources.iter().all(|source| self.synced_by.contains(source))
-            || now.monotonic >= self.progress_at + STALL
+            || now.monotonic >= self.progress_at + STALL_TIMEOUT
     }
 
     /// Returns whether the followers have acknowledged every record.
@@ -355,22 +355,22 @@ impl ClientSync {
         cursors.all(|(cursor, stream)| cursor.has_delivered(stream.head()))
     }
 
-    fn follower(&mut self, peer: Endpoint) -> Option<&mut Follower> {
+    fn follower(&mut self, peer: SyncPeer) -> Option<&mut Follower> {
         self.followers
             .iter_mut()
             .find(|follower| follower.peer.id == peer.id)
     }
 
-    fn send(&mut self, to: Endpoint, body: Body) {
-        self.outbox.push_back(encode(self.me, to, body));
+    fn send(&mut self, to: SyncPeer, body: MessageBody) {
+        self.outbox.push_back(encode(self.local_id, to, body));
     }
 }
 
 impl Cursor {
-    fn new(stream: &dyn Stream) -> Self {
+    fn new(stream: &dyn RecordStream) -> Self {
         Self {
-            sent: 0,
-            initial: stream.head(),
+            sent_version: 0,
+            initial_head: stream.head(),
             in_flight: BTreeMap::new(),
             resend_after: RESEND_AFTER,
             coalesces_until: Duration::ZERO,
@@ -378,23 +378,23 @@ impl Cursor {
     }
 
     fn has_delivered(&self, version: u64) -> bool {
-        self.sent >= version && self.in_flight.range(..version).next().is_none()
+        self.sent_version >= version && self.in_flight.range(..version).next().is_none()
     }
 
     /// Sends overdue and new batches. Returns whether there are more, and room for them.
     fn poll(
         &mut self,
-        stream: &dyn Stream,
+        stream: &dyn RecordStream,
         options: ReadOptions,
-        pace: Pace,
+        pace: SendPace,
         now: Duration,
         mut send: impl FnMut(u64, Vec<u8>),
     ) -> bool {
         let head = match pace {
-            Pace::InitialOnly => self.initial.max(self.sent),
-            Pace::Urgent | Pace::Coalesced => stream.head(),
+            SendPace::InitialOnly => self.initial_head.max(self.sent_version),
+            SendPace::Urgent | SendPace::Coalesced => stream.head(),
         };
-        if head == self.sent && self.in_flight.is_empty() {
+        if head == self.sent_version && self.in_flight.is_empty() {
             return false;
         }
         let mut has_timed_out = false;
@@ -409,30 +409,30 @@ impl Cursor {
                 ..options
             };
             (batch.sent_at, batch.is_resent, has_timed_out) = (now, true, true);
-            send(*after, stream.read(*after..batch.to, whole).0);
+            send(*after, stream.read(*after..batch.last_version, whole).0);
         }
         if has_timed_out {
             self.resend_after = (2 * self.resend_after).min(RESEND_AFTER_MAX);
         }
         for _ in 0..READS_MAX {
             let waits =
-                pace == Pace::Coalesced && head - self.sent < WINDOW as u64 && now < self.coalesces_until;
-            if self.sent == head || self.in_flight.len() >= WINDOW || waits {
+                pace == SendPace::Coalesced && head - self.sent_version < IN_FLIGHT_MAX as u64 && now < self.coalesces_until;
+            if self.sent_version == head || self.in_flight.len() >= IN_FLIGHT_MAX || waits {
                 return false;
             }
-            let (records, to) = stream.read(self.sent..head, options);
-            let after = std::mem::replace(&mut self.sent, to);
+            let (records, to) = stream.read(self.sent_version..head, options);
+            let after = std::mem::replace(&mut self.sent_version, to);
             if !records.is_empty() {
                 let (sent_at, is_resent) = (now, false);
                 self.in_flight.insert(
                     after,
-                    InFlight {
-                        to,
+                    SentBatch {
+                        last_version: to,
                         sent_at,
                         is_resent,
                     },
                 );
-                self.coalesces_until = now + COALESCE;
+                self.coalesces_until = now + COALESCE_DELAY;
                 send(after, records);
             }
         }
@@ -440,7 +440,7 @@ impl Cursor {
     }
 }
 
-fn encode(from: u64, to: Endpoint, body: Body) -> (SocketAddr, Vec<u8>) {
+fn encode(from: u64, to: SyncPeer, body: MessageBody) -> (SocketAddr, Vec<u8>) {
     let (message, mut bytes) = (
         Message {
             from,

@@ -8,8 +8,8 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{Identity, KeyHash, Now, Period, Rule, RuleId, UnixMillis};
 
-use super::record::{Profile, RETENTION, TierHistory};
-use super::table::{LOCAL, Stream, Table};
+use super::record::{ClientProfile, RETENTION, TierHistory};
+use super::table::{LOCAL_SOURCE, RecordStream, RecordTable};
 use super::tests::{ANN, HOUR, NOW, REPORTS, admitted, limiter, replica, rule, write};
 use crate::clients::sync::{ClientSync, SyncContext};
 use crate::clients::*;
@@ -32,7 +32,7 @@ fn ban(family: RuleId, key: u128, since: UnixMillis, until: UnixMillis) -> Overr
 #[test]
 fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
     for seed in 0..4 {
-        let (table, mut random) = (Table::new(2, 600), StdRng::seed_from_u64(seed));
+        let (table, mut random) = (RecordTable::new(2, 600), StdRng::seed_from_u64(seed));
         table.families.configure([FAMILY].into());
         // The model: the end of each client's last ban, and the superseded records that a peer or a snapshot can repeat.
         let mut ends = HashMap::new();
@@ -42,7 +42,7 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
             let now = NOW.plus(HOUR * hour);
             let mut apply = |record: Override| {
                 ends.insert(record.client, record.until());
-                assert!(table.merge(record, LOCAL, now), "seed {seed}, hour {hour}");
+                assert!(table.merge(record, LOCAL_SOURCE, now), "seed {seed}, hour {hour}");
             };
             for _ in 0..3 {
                 apply(ban(
@@ -77,20 +77,20 @@ fn a_full_table_accepts_new_bans_for_a_year_and_keeps_every_removal() {
                     active.extend(it.is_active(now).then_some((it.client, it.until())));
                 });
                 assert_eq!(active, ends, "seed {seed}, hour {hour}");
-                assert!(table.len() <= 600 && table.families.active_max() >= ends.len());
+                assert!(table.len() <= 600 && table.families.active_upper_bound() >= ends.len());
             }
         }
         assert!(hours_full > 300 * 24, "seed {seed}: {hours_full}");
         (0..2).for_each(|turn| table.sweep(turn, NOW.plus(DAY * 410)));
         table.for_each(|it: &Override| assert_eq!(it.until(), UnixMillis(0), "only removals remain"));
-        assert_eq!(table.families.active_max(), 0);
+        assert_eq!(table.families.active_upper_bound(), 0);
     }
 }
 
 #[test]
 fn a_snapshot_of_any_age_does_not_restore_a_removed_ban() {
-    let (table, later) = (Table::new(1, 5), NOW.plus(DAY * 1_000));
-    assert!(table.merge(ban(FAMILY, 0, NOW.plus(HOUR), UnixMillis(0)), LOCAL, NOW));
+    let (table, later) = (RecordTable::new(1, 5), NOW.plus(DAY * 1_000));
+    assert!(table.merge(ban(FAMILY, 0, NOW.plus(HOUR), UnixMillis(0)), LOCAL_SOURCE, NOW));
     table.sweep(0, later);
     assert!(table.merge(ban(FAMILY, 0, NOW, Override::FOREVER), 7, later));
     assert_eq!(
@@ -101,7 +101,7 @@ fn a_snapshot_of_any_age_does_not_restore_a_removed_ban() {
 
 #[test]
 fn a_full_table_evicts_expired_bans_then_removals_then_bans_of_removed_rules() {
-    let (table, now) = (Table::new(1, 5), NOW.plus(DAY));
+    let (table, now) = (RecordTable::new(1, 5), NOW.plus(DAY));
     table.families.configure([FAMILY].into());
     for record in [
         ban(FAMILY, 0, NOW, Override::FOREVER),
@@ -112,35 +112,35 @@ fn a_full_table_evicts_expired_bans_then_removals_then_bans_of_removed_rules() {
         // It is older than the one before, so it displaces nothing.
         ban(FAMILY, 5, NOW, NOW.plus(HOUR)),
     ] {
-        assert!(table.merge(record, LOCAL, now));
+        assert!(table.merge(record, LOCAL_SOURCE, now));
     }
     for (key, kept) in (10..).zip([&[0, 1, 2, 3][..], &[0, 1, 2], &[0, 1], &[0]]) {
-        assert!(table.merge(ban(FAMILY, key, now, Override::FOREVER), LOCAL, now));
+        assert!(table.merge(ban(FAMILY, key, now, Override::FOREVER), LOCAL_SOURCE, now));
         let is_kept = |key: &u128| table.find_by_key(KeyHash(*key), |_| Some(())).is_some();
         assert_eq!((0..6).filter(is_kept).collect::<Vec<_>>(), kept);
     }
-    assert!(!table.merge(ban(FAMILY, 20, now, Override::FOREVER), LOCAL, now));
+    assert!(!table.merge(ban(FAMILY, 20, now, Override::FOREVER), LOCAL_SOURCE, now));
 }
 
 #[test]
 fn expired_names_make_room_for_a_year() {
-    let table = Table::new(2, 100);
+    let table = RecordTable::new(2, 100);
     for number in 0..365 * 100_u32 {
         let now = NOW.plus(DAY * (number / 100));
-        let profile = Profile {
+        let profile = ClientProfile {
             client: ClientId::new(RuleId(number.into()), KeyHash(number.into())),
             name: "name".to_owned(),
-            tier: TierHistory::after(None, FAMILY, now),
+            tier: TierHistory::after_request(None, FAMILY, now),
             expires_millis: now.plus(HOUR).0,
         };
-        assert!(table.merge(profile, LOCAL, now), "{number}");
+        assert!(table.merge(profile, LOCAL_SOURCE, now), "{number}");
     }
     assert!(table.len() == 100 && table.families.is_unused());
 }
 
 #[test]
 fn the_bans_of_a_removed_rule_do_not_count_toward_the_maximum() {
-    let limiter = limiter(&[(rule("old", "3/day"), RuleTraits::default())]);
+    let limiter = limiter(&[(rule("old", "3/day"), RuleProperties::default())]);
     let add = |name: &str, key: usize| {
         let client = ClientId::new(family_id(&rule(name, "3/day")), KeyHash(key as u128));
         let clients = limiter.clients();
@@ -171,7 +171,7 @@ struct Node {
 }
 
 impl Node {
-    fn new(rules: &[(Rule, RuleTraits)]) -> Self {
+    fn new(rules: &[(Rule, RuleProperties)]) -> Self {
         let limiter = limiter(rules);
         let counters = Arc::clone(limiter.counters());
         Self {
@@ -205,19 +205,19 @@ impl Node {
     fn slow_paths(&self) -> [bool; 6] {
         let (table, now) = (self.limiter.table(), self.now.wall);
         [
-            table.single_window(0).is_none_or(|entry| entry.adjusts),
+            table.single_window(0).is_none_or(|entry| entry.is_adjusted),
             table.has_operator_bans(),
             self.limiter.counters().has_stated_limits(now),
             self.limiter.counters().ban_classes().is_in_use(now),
             self.limiter.counters().live_resets() > 0,
-            self.limiter.clients().are_tracked(),
+            self.limiter.clients().needs_tracking(),
         ]
     }
 }
 
 #[test]
 fn a_removed_limit_is_no_excess_and_the_audit_resumes_after_its_window() {
-    let mut node = Node::new(&[(rule("plan", "3/day"), RuleTraits::default())]);
+    let mut node = Node::new(&[(rule("plan", "3/day"), RuleProperties::default())]);
     write(&node.limiter, ANN, Some("9/day"), Override::FOREVER, NOW);
     assert_eq!(admitted(&node.limiter, 0, ANN, NOW), 9);
     node.advance(HOUR * 2);
@@ -236,7 +236,7 @@ fn a_removed_limit_is_no_excess_and_the_audit_resumes_after_its_window() {
 
 #[test]
 fn an_ended_limit_still_applies_to_the_report_of_its_window() {
-    let mut node = Node::new(&[(rule("plan", "3/day"), RuleTraits::default())]);
+    let mut node = Node::new(&[(rule("plan", "3/day"), RuleProperties::default())]);
     write(&node.limiter, ANN, Some("9/day"), NOW.plus(DAY), NOW);
     node.advance(DAY);
     node.advance(HOUR * 2);
@@ -248,7 +248,7 @@ fn an_ended_limit_still_applies_to_the_report_of_its_window() {
 fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
     let plan = rule("plan", "3/day");
     let (mut node, mut random) = (
-        Node::new(&[(plan.clone(), RuleTraits::default())]),
+        Node::new(&[(plan.clone(), RuleProperties::default())]),
         StdRng::seed_from_u64(1),
     );
     for day in 0..365 {
@@ -291,7 +291,7 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
         .set_rules(vec![plan], HashMap::new(), node.now.wall);
     node.advance(DAY);
     assert_eq!(node.slow_paths(), [false; 6]);
-    assert!(node.limiter.clients().find_shared(|_| true, 1).is_empty());
+    assert!(node.limiter.clients().find_shared_keys(|_| true, 1).is_empty());
     assert_eq!(admitted(&node.limiter, 0, ANN, node.now.wall), 3);
     node.advance(RETENTION);
     node.advance(DAY);
@@ -305,6 +305,6 @@ fn after_a_year_of_rules_limits_bans_and_resets_a_node_is_like_a_new_one() {
     assert_eq!((stats.evicted, stats.refused), (0, 0));
     // New windows remove what is left of the last days.
     assert!(stats.live < 200 && stats.groups < 500, "{stats:?}");
-    assert!(node.limiter.rules().places().len() <= 9);
+    assert!(node.limiter.rules().slots().len() <= 9);
     assert_eq!(node.replication.audit().totals.len(), 1);
 }

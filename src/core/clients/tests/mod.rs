@@ -8,11 +8,11 @@ use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weir_rules::{
-    Hits, Identity, KeyHash, Now, Period, RowKey, Rule, RuleId, Significance, SyncMode, UnixMillis,
+    Hits, Identity, KeyHash, Now, Period, RowKey, Rule, RuleId, SendThresholds, SyncMode, UnixMillis,
 };
 
-use super::record::{Profile, TierHistory};
-use super::sync::{ClientSync, Endpoint, SyncContext};
+use super::record::{ClientProfile, TierHistory};
+use super::sync::{ClientSync, SyncPeer, SyncContext};
 use super::table::Record;
 use super::*;
 use crate::decide::{Charge, DenialReason, Limiter, Outcome};
@@ -24,8 +24,8 @@ pub(super) const NOW: UnixMillis = UnixMillis(1_767_571_200_000);
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 pub(super) const ANN: KeyHash = KeyHash(1);
 const BOB: KeyHash = KeyHash(2);
-pub(super) const REPORTS: RuleTraits = RuleTraits {
-    reports: true,
+pub(super) const REPORTS: RuleProperties = RuleProperties {
+    reports_usage: true,
     report_period: None,
     shares_counters: false,
     tracks_tier: false,
@@ -38,9 +38,9 @@ pub(super) fn rule(name: &str, limits: &str) -> Rule {
     rule
 }
 
-pub(super) fn limiter(rules: &[(Rule, RuleTraits)]) -> Arc<Limiter> {
+pub(super) fn limiter(rules: &[(Rule, RuleProperties)]) -> Arc<Limiter> {
     let plain: Vec<_> = rules.iter().map(|(rule, _)| rule.clone()).collect();
-    let limiter = Limiter::new(plain.clone(), SyncMode::Gossip, Significance::default(), 4096);
+    let limiter = Limiter::new(plain.clone(), SyncMode::Gossip, SendThresholds::default(), 4096);
     let traits = rules.iter().map(|(rule, traits)| (rule.name.clone(), *traits));
     limiter.clients().set_rules(plain, traits.collect(), NOW);
     Arc::new(limiter)
@@ -55,9 +55,9 @@ pub(super) fn charge(rule: usize, key: KeyHash) -> [Charge; 1] {
 }
 
 /// Returns how many of 20 concurrent requests are admitted.
-pub(super) fn admitted(limiter: &Limiter, place: usize, key: KeyHash, now: UnixMillis) -> usize {
+pub(super) fn admitted(limiter: &Limiter, index: usize, key: KeyHash, now: UnixMillis) -> usize {
     let all: Vec<_> = (0..20)
-        .map(|_| limiter.acquire(&charge(place, key), now))
+        .map(|_| limiter.acquire(&charge(index, key), now))
         .collect();
     all.iter()
         .filter(|(decision, _)| decision.outcome == Outcome::Admitted)
@@ -87,7 +87,7 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
         ("1/day burst 3", "2/day burst 7"),
         ("3 concurrent", "7 concurrent"),
     ] {
-        let limiter = limiter(&[(rule("plan", usual), RuleTraits::default())]);
+        let limiter = limiter(&[(rule("plan", usual), RuleProperties::default())]);
         write(&limiter, ANN, Some(own), Override::FOREVER, NOW);
         assert_eq!(
             [ANN, BOB].map(|key| admitted(&limiter, 0, key, NOW)),
@@ -99,7 +99,7 @@ fn a_runtime_limit_applies_to_one_client_for_every_kind_of_limit() {
 
 #[test]
 fn a_runtime_limit_keeps_the_usage_and_ends_by_itself() {
-    let limiter = limiter(&[(rule("plan", "3/day"), RuleTraits::default())]);
+    let limiter = limiter(&[(rule("plan", "3/day"), RuleProperties::default())]);
     assert_eq!(admitted(&limiter, 0, ANN, NOW), 3);
     write(&limiter, ANN, Some("5/day"), Override::FOREVER, NOW);
     assert_eq!(admitted(&limiter, 0, ANN, NOW), 2);
@@ -116,7 +116,7 @@ fn a_runtime_limit_keeps_the_usage_and_ends_by_itself() {
 #[test]
 fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
     let rules = [rule("plan", "3/day"), rule("plan/pro", "1/day burst 5")];
-    let limiter = limiter(&rules.map(|rule| (rule, RuleTraits::default())));
+    let limiter = limiter(&rules.map(|rule| (rule, RuleProperties::default())));
     write(&limiter, ANN, None, NOW.plus(HOUR), NOW);
     for charges in [charge(0, ANN), charge(1, ANN)] {
         for decision in [limiter.check(&charges, NOW), limiter.peek(&charges, NOW)] {
@@ -132,32 +132,32 @@ fn an_operator_ban_covers_all_tiers_and_counts_nothing() {
     assert_eq!(limiter.bans(NOW).len(), 1);
     assert_eq!(admitted(&limiter, 0, BOB, NOW), 3);
     assert_eq!(
-        [0, 1].map(|place| admitted(&limiter, place, ANN, NOW.plus(HOUR))),
+        [0, 1].map(|index| admitted(&limiter, index, ANN, NOW.plus(HOUR))),
         [3, 5]
     );
 }
 
 #[test]
 fn a_tier_with_shared_counters_keeps_the_usage_across_reloads() {
-    let shares = RuleTraits {
+    let shares = RuleProperties {
         shares_counters: true,
-        ..RuleTraits::default()
+        ..RuleProperties::default()
     };
     let rules = [
-        (rule("plan", "3/day"), RuleTraits::default()),
+        (rule("plan", "3/day"), RuleProperties::default()),
         (rule("plan/pro", "5/day"), shares),
     ];
     let limiter = limiter(&rules);
     assert_eq!(admitted(&limiter, 0, ANN, NOW), 3);
     limiter.set_rules(rules.map(|(rule, _)| rule).into(), NOW);
     assert_eq!(admitted(&limiter, 1, ANN, NOW), 2);
-    assert_eq!([1, 0].map(|place| admitted(&limiter, place, BOB, NOW)), [5, 0]);
+    assert_eq!([1, 0].map(|index| admitted(&limiter, index, BOB, NOW)), [5, 0]);
 }
 
 #[test]
 fn a_report_that_starts_during_a_window_keeps_it_until_the_next_one_ends() {
     let plan = rule("plan", "3/hour");
-    let limiter = limiter(&[(plan.clone(), RuleTraits::default())]);
+    let limiter = limiter(&[(plan.clone(), RuleProperties::default())]);
     let mut replication = Replication::new(
         replica(0),
         Arc::clone(limiter.counters()),
@@ -196,14 +196,14 @@ fn a_credential_is_never_replicated_or_sent_to_a_peer() {
     limiter.names().record(ANN, &identity);
     clients.track(0, ANN, &identity, NOW);
     admitted(&limiter, 0, ANN, NOW);
-    clients.share_if_limited(&limiter.check(&charge(0, ANN), NOW), &charge(0, ANN), NOW);
+    clients.share_denied_name(&limiter.check(&charge(0, ANN), NOW), &charge(0, ANN), NOW);
     clients.hand_off_names(NOW);
-    let question = Question {
+    let question = SurveyQuery {
         keys: vec![(tier_id(&secret).0, ANN.0)],
-        ..Question::default()
+        ..SurveyQuery::default()
     };
     assert_eq!(
-        (clients.shared_name(ANN), clients.answer(&question, NOW).names),
+        (clients.shared_name(ANN), clients.answer_query(&question, NOW).names),
         (None, Vec::new())
     );
 }
@@ -252,7 +252,7 @@ impl Network {
             let peers = (0..count).filter(|peer| *peer != me);
             sync.set_peers(
                 peers
-                    .map(|peer| Endpoint::new(&replica(peer), address(peer)))
+                    .map(|peer| SyncPeer::new(&replica(peer), address(peer)))
                     .collect(),
                 self.now,
             );
@@ -384,7 +384,7 @@ fn unencrypted_gossip_carries_limits_without_names() {
 proptest! {
     #[test]
     fn profiles_merge_to_the_same_value_in_any_order(values in [(0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}"), (0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}"), (0..3_u64, 0..3_u64, 0..3_u64, "[ab]{0,2}")]) {
-        let profiles = values.map(|(since_millis, current, expires_millis, name)| Profile {
+        let profiles = values.map(|(since_millis, current, expires_millis, name)| ClientProfile {
             client: ClientId::new(RuleId(1), ANN),
             name,
             tier: TierHistory { since_millis, current, previous: 0 },
@@ -403,7 +403,7 @@ proptest! {
         let _ = limiter.clients().restore(stream, &bytes, NOW);
         let exported = limiter.clients().export(|_, batch| batch.first().map(drop).ok_or(()));
         prop_assert!(exported.is_ok());
-        Question::decode(&bytes).inspect(|question| drop(limiter.clients().answer(question, NOW)));
-        let _ = Answer::decode(&bytes);
+        SurveyQuery::decode(&bytes).inspect(|question| drop(limiter.clients().answer_query(question, NOW)));
+        let _ = PeerReply::decode(&bytes);
     }
 }

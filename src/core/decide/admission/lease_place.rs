@@ -9,51 +9,51 @@ use std::task::{Context, Poll};
 
 use smallvec::SmallVec;
 
-use super::state::Request;
+use super::state::RequestContext;
 use crate::decide::decision::{Charge, Decision, Outcome};
 use crate::decide::denial::unused_lease;
 use crate::decide::rules::non_window::PoolEntry;
-use crate::decide::waiting::{Waiting, Woken};
-use crate::table::tokens::Short;
+use crate::decide::waiting::{WaitHandle, WakeReason};
+use crate::table::tokens::Shortfall;
 
 /// A request's tentative place in the queues for its leases.
 #[derive(Debug, Default)]
-pub(super) struct LeasePlace {
-    pub(super) waiting: Option<Waiting<'static>>,
+pub(super) struct LeaseTicket {
+    pub(super) handle: Option<WaitHandle<'static>>,
 }
 
-impl LeasePlace {
+impl LeaseTicket {
     /// Waits until the leases cover the request, or a window denies it. While this is pending, the caller wakes replication.
-    pub(super) fn poll(&mut self, request: Request<'_>) -> Poll<Option<Decision>> {
-        let Request { limiter, table, .. } = request;
+    pub(super) fn poll(&mut self, request: RequestContext<'_>) -> Poll<Option<Decision>> {
+        let RequestContext { limiter, table, .. } = request;
         let counters = limiter.counters();
         let is_own = |charge: &Charge| {
             table
                 .rules
                 .get(charge.rule)
-                .is_some_and(|rule| !weir_rules::counts_service(rule))
+                .is_some_and(|rule| !weir_rules::has_service_key(rule))
         };
         let own: SmallVec<[Charge; 2]> = request.charges.iter().copied().filter(is_own).collect();
-        let steps = table.steps(&own, counters.lead());
-        if counters.lead().is_free() || steps.is_empty() {
+        let checks = table.window_checks(&own, counters.lead());
+        if counters.lead().is_free() || checks.is_empty() {
             return Poll::Ready(None);
         }
         loop {
-            let leases = steps
+            let leases = checks
                 .iter()
-                .filter_map(|step| unused_lease(step, counters, request.now.wall));
-            let (rows, unused): (SmallVec<[Short; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
-            let is_new = self.waiting.as_ref().is_none_or(|waiting| !waiting.is_for(&rows));
+                .filter_map(|check| unused_lease(check, counters, request.now.wall));
+            let (rows, unused): (SmallVec<[Shortfall; 2]>, SmallVec<[u64; 2]>) = leases.unzip();
+            let is_new = self.handle.as_ref().is_none_or(|handle| !handle.is_for(&rows));
             if is_new {
-                self.waiting = limiter.waiting().enter_tentatively(&rows);
+                self.handle = limiter.waiting().enter_tentative(&rows);
             }
-            let Some(waiting) = &mut self.waiting else {
+            let Some(handle) = &mut self.handle else {
                 return Poll::Ready(None);
             };
             if rows
                 .iter()
                 .zip(unused)
-                .all(|(short, unused)| waiting.is_covered(short, unused))
+                .all(|(shortfall, unused)| handle.is_covered(shortfall, unused))
             {
                 return Poll::Ready(None);
             }
@@ -62,18 +62,18 @@ impl LeasePlace {
                 return Poll::Ready(Some(decision));
             }
             // A lease that arrived before it entered is noticed by the next report.
-            waiting.announce();
-            match std::task::ready!(Pin::new(&mut *waiting).poll(&mut Context::from_waker(request.waker))) {
-                Woken::Retry => {}
-                Woken::Exhausted => {
-                    return Poll::Ready(waiting.denied_by().and_then(|row| request.denial_by(row)));
+            handle.announce_demand();
+            match std::task::ready!(Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker))) {
+                WakeReason::Retry => {}
+                WakeReason::Exhausted => {
+                    return Poll::Ready(handle.denied_by().and_then(|row| request.denial_by(row)));
                 }
             }
         }
     }
 }
 
-impl Request<'_> {
+impl RequestContext<'_> {
     /// Returns whether the request could cause denials by `pool` with slots or tokens that it returns when a window denies it.
     pub(super) fn needs_leases_before(self, charge: &Charge, pool: PoolEntry) -> bool {
         // The sizes give all nodes the same order, unlike the remaining hits.
@@ -84,6 +84,6 @@ impl Request<'_> {
                 .any(|state| state.limit < pool.shape.capacity)
         };
         // A window that denies a single hit has no room for other requests either.
-        pool.is_common || pool.cost(charge) > 1 && is_window_smaller()
+        pool.is_shared || pool.cost(charge) > 1 && is_window_smaller()
     }
 }

@@ -8,7 +8,7 @@
 //! - `state`: the wait limits and the results, which all stages share.
 //! - `windows`: the wait for a lease or tokens. A request under windows alone has no other stage.
 //! - `transitions`: the stages for bans, queues, token buckets and concurrency limits.
-//! - `lease_place`: a place in the leases, which a request holds while it waits for a pool.
+//! - `lease_ticket`: a place in the leases, which a request holds while it waits for a pool.
 
 mod lease_place;
 mod stage;
@@ -22,13 +22,13 @@ use std::time::Duration;
 
 use weir_rules::{Now, UnixMillis};
 
-use super::decision::{Charge, Decision, Due};
+use super::decision::{Charge, Decision, SyncAction};
 use super::limiter::Limiter;
 use super::rules::compiled::RuleTable;
 use crate::lease::pool::Permit;
-use stage::{Plan, Stage};
-use state::{LeaseStatus, Request, State};
-use transitions::Transitions;
+use stage::{PoolPlan, AdmissionStage};
+use state::{LeaseStatus, RequestContext, AdmissionState};
+use transitions::StageRunner;
 use windows::WindowWait;
 
 pub use self::state::{AdmissionEnd, WaitLimits};
@@ -39,19 +39,19 @@ const STALL_RETRY: Duration = Duration::from_millis(5);
 /// A request whose first decision listed rows in [`Decision::short`].
 #[derive(Debug)]
 pub struct Admission {
-    stage: Stage,
+    stage: AdmissionStage,
     /// `None` if windows alone decide the request.
-    plan: Option<Box<Plan>>,
-    state: State,
+    plan: Option<Box<PoolPlan>>,
+    state: AdmissionState,
     /// A stall of the node suspends any stage.
-    stall: Option<Stall>,
+    stall: Option<StallWait>,
     /// The rules at the first poll.
     first_table: Option<Arc<RuleTable>>,
 }
 
 /// A request's wait for the node to catch up after a stall.
 #[derive(Debug)]
-struct Stall {
+struct StallWait {
     until: Duration,
     /// `None` once the wait has run out.
     retry_at: Option<Duration>,
@@ -62,14 +62,14 @@ impl Admission {
     #[must_use]
     pub fn new(decision: Decision, limits: WaitLimits) -> Self {
         let (stage, plan) = if decision.is_undecided() {
-            (Stage::Start, Some(Box::default()))
+            (AdmissionStage::Start, Some(Box::default()))
         } else {
-            (Stage::Windows(WindowWait::default()), None)
+            (AdmissionStage::AwaitWindows(WindowWait::default()), None)
         };
         Self {
             stage,
             plan,
-            state: State::new(decision, Some(limits)),
+            state: AdmissionState::new(decision, Some(limits)),
             stall: None,
             first_table: None,
         }
@@ -89,7 +89,7 @@ impl Admission {
         }
         let table = &limiter.table_for(self.first_table.as_ref(), charges);
         self.first_table.get_or_insert_with(|| Arc::clone(table));
-        let request = Request {
+        let request = RequestContext {
             limiter,
             table,
             charges,
@@ -98,13 +98,13 @@ impl Admission {
         };
         let state = &mut self.state;
         if let Some(plan) = &mut self.plan {
-            let stage = std::mem::replace(&mut self.stage, Stage::Start);
-            self.stage = Transitions { state, plan, request }.run(stage);
-        } else if let Stage::Windows(wait) = &mut self.stage {
-            self.stage = Stage::Done(std::task::ready!(wait.poll(state, request)));
+            let stage = std::mem::replace(&mut self.stage, AdmissionStage::Start);
+            self.stage = StageRunner { state, plan, request }.run(stage);
+        } else if let AdmissionStage::AwaitWindows(wait) = &mut self.stage {
+            self.stage = AdmissionStage::Done(std::task::ready!(wait.poll(state, request)));
         }
         match self.stage {
-            Stage::Done(end) => Poll::Ready(end),
+            AdmissionStage::Done(end) => Poll::Ready(end),
             _ => Poll::Pending,
         }
     }
@@ -118,7 +118,7 @@ impl Admission {
         let until = stall.map_or_else(|| now.monotonic + self.state.wait_limits().lease, |it| it.until);
         let waits = now.monotonic < until;
         let retry_at = waits.then(|| until.min(now.monotonic + STALL_RETRY));
-        self.stall = Some(Stall { until, retry_at });
+        self.stall = Some(StallWait { until, retry_at });
         self.state.wakes_replication |= waits;
         waits
     }
@@ -150,7 +150,7 @@ impl Admission {
     /// Returns whether the request was decided without the lease that it needed, so that the limit may be exceeded.
     #[must_use]
     pub fn is_unleased(&self) -> bool {
-        self.state.leases != LeaseStatus::Bound
+        self.state.leases != LeaseStatus::Enforced
     }
 
     /// Returns whether the request has waited in the queue of a rule.
@@ -176,7 +176,7 @@ impl Limiter {
     /// [`Limiter::check`], which also returns the concurrency slots of an admitted request.
     #[must_use]
     pub fn acquire(&self, charges: &[Charge], now: UnixMillis) -> (Decision, Permit) {
-        let request = Request {
+        let request = RequestContext {
             limiter: self,
             table: &self.table(),
             charges,
@@ -186,16 +186,16 @@ impl Limiter {
             },
             waker: Waker::noop(),
         };
-        let (mut state, mut plan) = (State::new(Decision::undecided(), None), Plan::default());
-        let last = Transitions {
+        let (mut state, mut plan) = (AdmissionState::new(Decision::undecided(), None), PoolPlan::default());
+        let last = StageRunner {
             state: &mut state,
             plan: &mut plan,
             request,
         }
-        .run(Stage::Start);
-        debug_assert!(matches!(last, Stage::Done(_)), "it has no wait limits");
+        .run(AdmissionStage::Start);
+        debug_assert!(matches!(last, AdmissionStage::Done(_)), "it has no wait limits");
         if state.wakes_replication {
-            state.decision.due = state.decision.due.max(Due::Wake);
+            state.decision.due = state.decision.due.max(SyncAction::Wake);
         }
         (state.decision, plan.permit)
     }

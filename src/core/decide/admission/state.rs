@@ -8,7 +8,7 @@ use weir_rules::Now;
 use crate::decide::decision::{Charge, Decision};
 use crate::decide::limiter::Limiter;
 use crate::decide::rules::compiled::RuleTable;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::peer_timeout;
 use crate::table::RowRef;
 
@@ -77,7 +77,7 @@ pub enum AdmissionEnd {
 /// Whether the request is still bound by leases. It only moves down this list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum LeaseStatus {
-    Bound,
+    Enforced,
     /// A wait for an arbiter has run out.
     TimedOut,
     /// The replicated counts alone decide its windows.
@@ -86,7 +86,7 @@ pub(super) enum LeaseStatus {
 
 /// The queues that a request has waited in.
 #[derive(Debug, Default)]
-pub(super) struct Waited {
+pub(super) struct WaitFlags {
     pub(super) for_tokens: bool,
     pub(super) for_lease: bool,
     pub(super) in_rule_queue: bool,
@@ -96,23 +96,23 @@ pub(super) struct Waited {
 
 /// The limits and the results of an admission.
 #[derive(Debug)]
-pub(super) struct State {
+pub(super) struct AdmissionState {
     /// `None` if the request cannot wait at all.
     pub(super) limits: Option<WaitLimits>,
     /// The latest decision.
     pub(super) decision: Decision,
     pub(super) leases: LeaseStatus,
-    pub(super) waited: Waited,
+    pub(super) waited: WaitFlags,
     pub(super) wakes_replication: bool,
 }
 
-impl State {
+impl AdmissionState {
     pub(super) fn new(decision: Decision, limits: Option<WaitLimits>) -> Self {
         Self {
             limits,
             decision,
-            leases: LeaseStatus::Bound,
-            waited: Waited::default(),
+            leases: LeaseStatus::Enforced,
+            waited: WaitFlags::default(),
             wakes_replication: false,
         }
     }
@@ -127,9 +127,9 @@ impl State {
     }
 
     /// Returns how the admission of an admitted request ends.
-    pub(super) fn admitted_end(&self) -> AdmissionEnd {
+    pub(super) fn end_if_admitted(&self) -> AdmissionEnd {
         match self.leases {
-            LeaseStatus::Bound => AdmissionEnd::Served,
+            LeaseStatus::Enforced => AdmissionEnd::Served,
             LeaseStatus::TimedOut | LeaseStatus::Ignored => AdmissionEnd::TimedOut,
         }
     }
@@ -140,7 +140,7 @@ impl State {
     }
 
     /// Returns whether a healthy arbiter answers within its wait. A shorter one, which is configured, often runs out.
-    pub(super) fn waits_in_full(&self, limiter: &Limiter) -> bool {
+    pub(super) fn has_full_lease_wait(&self, limiter: &Limiter) -> bool {
         self.wait_limits().lease >= peer_timeout(limiter.counters().round_trip())
     }
 
@@ -148,7 +148,7 @@ impl State {
     /// request gets one such extension. Otherwise records the timeout.
     pub(super) fn extend_or_time_out(
         &mut self,
-        Request { limiter, now, .. }: Request<'_>,
+        RequestContext { limiter, now, .. }: RequestContext<'_>,
     ) -> Option<Duration> {
         let since_stall = now.wall.since(limiter.counters().pulse().resumed_at());
         let left = self.lease_wait(limiter).saturating_sub(since_stall);
@@ -156,14 +156,14 @@ impl State {
             return Some(now.monotonic + left);
         }
         self.leases = self.leases.max(LeaseStatus::TimedOut);
-        limiter.counters().note_lease_timeout(now.wall);
+        limiter.counters().record_lease_timeout(now.wall);
         None
     }
 }
 
 /// The arguments of one poll.
 #[derive(Clone, Copy)]
-pub(super) struct Request<'a> {
+pub(super) struct RequestContext<'a> {
     pub(super) limiter: &'a Limiter,
     pub(super) table: &'a RuleTable,
     pub(super) charges: &'a [Charge],
@@ -171,16 +171,16 @@ pub(super) struct Request<'a> {
     pub(super) waker: &'a Waker,
 }
 
-impl Request<'_> {
+impl RequestContext<'_> {
     /// Returns the denial by the exhausted `row`, if the request still counts in it.
     pub(super) fn denial_by(self, row: RowRef) -> Option<Decision> {
         self.limiter
             .denial_by(self.table, self.charges, row, self.now.wall)
     }
 
-    pub(super) fn check_windows(self, lead: Lead) -> Decision {
+    pub(super) fn check_windows(self, scope: LeaseScope) -> Decision {
         self.limiter
-            .check_all(self.table, self.charges, lead, self.now.wall)
+            .check_all(self.table, self.charges, scope, self.now.wall)
     }
 
     pub(super) fn peek_windows(self) -> Decision {

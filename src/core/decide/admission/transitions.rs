@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use weir_rules::Now;
 
-use super::stage::{Plan, Planned, PoolWait, QueueWait, Stage};
-use super::state::{AdmissionEnd, LeaseStatus, Request, State};
+use super::stage::{PoolPlan, PlannedPool, PoolWait, QueueWait, AdmissionStage};
+use super::state::{AdmissionEnd, LeaseStatus, RequestContext, AdmissionState};
 use super::windows::WindowWait;
 use crate::decide::decision::{Charge, Decision, DenialReason, Outcome, WindowState};
-use crate::decide::rules::non_window::{Gate, PoolEntry};
-use crate::lease::pool::{Claim, Progress, Queue, Wait};
-use crate::lease::window::participants::Lead;
+use crate::decide::rules::non_window::{ExtraLimits, PoolEntry};
+use crate::lease::pool::{PoolRequest, RequestState, QueueLimit, WaitPolicy};
+use crate::lease::window::participants::LeaseScope;
 
 /// A queued request retries at least this often while a window's room depends on other requests or nodes.
 const TRANSIENT_RETRY: Duration = Duration::from_millis(20);
@@ -25,28 +25,28 @@ const SLEEP_MAX: Duration = Duration::from_millis(250);
 const JITTER_ROUND_TRIPS: u32 = 4;
 
 /// The next stage, and whether the current poll continues with it.
-type Next = ControlFlow<Stage, Stage>;
+type NextStage = ControlFlow<AdmissionStage, AdmissionStage>;
 
 /// One poll of such a request.
-pub(super) struct Transitions<'a> {
-    pub(super) state: &'a mut State,
-    pub(super) plan: &'a mut Plan,
-    pub(super) request: Request<'a>,
+pub(super) struct StageRunner<'a> {
+    pub(super) state: &'a mut AdmissionState,
+    pub(super) plan: &'a mut PoolPlan,
+    pub(super) request: RequestContext<'a>,
 }
 
-impl Transitions<'_> {
+impl StageRunner<'_> {
     /// Advances from `stage` until the request waits or is done.
-    pub(super) fn run(mut self, mut stage: Stage) -> Stage {
+    pub(super) fn run(mut self, mut stage: AdmissionStage) -> AdmissionStage {
         loop {
             let next = match stage {
-                Stage::Start => self.start(),
-                Stage::Queued(wait) => self.poll_queue(wait),
-                Stage::Sleep { until } if self.request.now.monotonic < until => Break(stage),
-                Stage::Sleep { .. } | Stage::Attempt => self.attempt(),
-                Stage::Reserve { until } => self.poll_reserve(until),
-                Stage::Pool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
-                Stage::Windows(wait) => self.poll_windows(wait),
-                Stage::Done(_) => Break(stage),
+                AdmissionStage::Start => self.start(),
+                AdmissionStage::Queued(wait) => self.poll_queue(wait),
+                AdmissionStage::Sleep { until } if self.request.now.monotonic < until => Break(stage),
+                AdmissionStage::Sleep { .. } | AdmissionStage::Attempt => self.attempt(),
+                AdmissionStage::AwaitLeases { until } => self.poll_leases(until),
+                AdmissionStage::AwaitPool(wait) => self.poll_pool(wait.claim, wait.until, wait.is_queued),
+                AdmissionStage::AwaitWindows(wait) => self.poll_windows(wait),
+                AdmissionStage::Done(_) => Break(stage),
             };
             match next {
                 Continue(next) => stage = next,
@@ -55,8 +55,8 @@ impl Transitions<'_> {
         }
     }
 
-    fn start(&mut self) -> Next {
-        let Request { table, charges, .. } = self.request;
+    fn start(&mut self) -> NextStage {
+        let RequestContext { table, charges, .. } = self.request;
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
         self.plan.started = self.request.now.monotonic;
         if let Some(state) = table.operator_ban(counters, charges, now) {
@@ -64,103 +64,103 @@ impl Transitions<'_> {
         }
         let mut busy = None;
         for charge in charges {
-            let Some(gate) = table.gate(charge.rule) else {
+            let Some(extra) = table.extra_limits(charge.rule) else {
                 continue;
             };
-            if let Some(state) = gate.banned(counters, charge, now) {
+            if let Some(state) = extra.active_ban(counters, charge, now) {
                 return self.deny(Decision::denied_by(state, DenialReason::DenyList));
             }
-            let (charge, queue) = (*charge, self.rest_of(gate.queue));
-            let pools = gate.pools_of(counters, charge.key, now);
+            let (charge, queue) = (*charge, self.with_remaining_wait(extra.queue));
+            let pools = extra.pools_of(counters, charge.key, now);
             self.plan
                 .pools
-                .extend(pools.map(|pool| Planned { charge, pool, queue }));
+                .extend(pools.map(|pool| PlannedPool { charge, pool, queue }));
             let has_windows = !table.windows(charge.rule).is_empty();
-            let takes_turns = has_windows && queue.is_some() || self.rest_of(gate.response_queue).is_some();
-            if takes_turns && gate.turn(charge.key).read(counters, 1, now).held > 0 {
+            let uses_queue = has_windows && queue.is_some() || self.with_remaining_wait(extra.response_queue).is_some();
+            if uses_queue && extra.queue_head(charge.key).status(counters, 1, now).slots_used > 0 {
                 busy = busy.or(Some(charge));
             }
         }
         // A request that its own limit denies must take nothing from other clients, so common and large pools come last. Queues
         // come first, so that a waiting request holds little. Among them slots precede tokens, or requests would collect
         // tokens while they wait and start at once. All requests take slots in the same order.
-        self.plan.pools.sort_by_key(|Planned { pool, queue, .. }| {
+        self.plan.pools.sort_by_key(|PlannedPool { pool, queue, .. }| {
             let is_paced = queue.is_some() && pool.shape.is_bucket();
             (
-                pool.is_common,
+                pool.is_shared,
                 queue.is_none(),
                 is_paced,
                 pool.shape.capacity,
                 pool.stable_id,
             )
         });
-        busy.map_or(Continue(Stage::Attempt), |charge| self.join_queue(charge))
+        busy.map_or(Continue(AdmissionStage::Attempt), |charge| self.join_queue(charge))
     }
 
     // The queues of windows.
 
     /// Returns the queue of the rule at `place` with the wait that is left, if this request may use it.
-    fn queue_of(&self, place: usize) -> Option<Queue> {
-        self.rest_of(self.request.table.gate(place)?.queue)
+    fn queue_of(&self, index: usize) -> Option<QueueLimit> {
+        self.with_remaining_wait(self.request.table.extra_limits(index)?.queue)
     }
 
-    /// Like [`Transitions::queue_of`], but prefers the longer queue for requests that wait for the responses to others.
-    fn longest_queue_of(&self, place: usize) -> Option<Queue> {
-        let gate = self.request.table.gate(place)?;
-        self.rest_of(gate.response_queue)
-            .or_else(|| self.rest_of(gate.queue))
+    /// Like [`StageRunner::queue_of`], but prefers the longer queue for requests that wait for the responses to others.
+    fn longest_queue_of(&self, index: usize) -> Option<QueueLimit> {
+        let extra = self.request.table.extra_limits(index)?;
+        self.with_remaining_wait(extra.response_queue)
+            .or_else(|| self.with_remaining_wait(extra.queue))
     }
 
-    fn rest_of(&self, queue: Option<Queue>) -> Option<Queue> {
+    fn with_remaining_wait(&self, queue: Option<QueueLimit>) -> Option<QueueLimit> {
         let queue = queue.filter(|_| self.state.wait_limits().has_queues)?;
         let waited = self.request.now.monotonic - self.plan.started;
-        let wait = queue.wait.saturating_sub(waited);
-        (!wait.is_zero()).then_some(Queue { wait, ..queue })
+        let wait = queue.wait_max.saturating_sub(waited);
+        (!wait.is_zero()).then_some(QueueLimit { wait_max: wait, ..queue })
     }
 
     /// Enters the queue for the windows of the rule of `charge`.
-    fn join_queue(&mut self, charge: Charge) -> Next {
-        let Request { limiter, now, .. } = self.request;
-        self.plan.turn = None;
+    fn join_queue(&mut self, charge: Charge) -> NextStage {
+        let RequestContext { limiter, now, .. } = self.request;
+        self.plan.queue_head = None;
         let joined = self.longest_queue_of(charge.rule).and_then(|queue| {
-            let turn = self.request.table.gate(charge.rule)?.turn(charge.key);
-            let behind_first = Wait::InQueue(Queue {
+            let head = self.request.table.extra_limits(charge.rule)?.queue_head(charge.key);
+            let behind_first = WaitPolicy::InQueue(QueueLimit {
                 requests_max: queue.requests_max - 1,
                 ..queue
             });
-            let claim = Claim::new(limiter.counters(), turn, 1, behind_first, now.wall)?;
-            let until = now.monotonic + queue.wait;
-            Some(Stage::Queued(Box::new(QueueWait { charge, claim, until })))
+            let claim = PoolRequest::new(limiter.counters(), head, 1, behind_first, now.wall)?;
+            let until = now.monotonic + queue.wait_max;
+            Some(AdmissionStage::Queued(Box::new(QueueWait { charge, claim, until })))
         });
         joined.map_or_else(|| self.deny_queued(&charge), Continue)
     }
 
-    fn poll_queue(&mut self, mut wait: Box<QueueWait>) -> Next {
-        let Request { now, waker, .. } = self.request;
+    fn poll_queue(&mut self, mut wait: Box<QueueWait>) -> NextStage {
+        let RequestContext { now, waker, .. } = self.request;
         match wait.claim.poll(waker, now.wall) {
-            Progress::Granted => {
-                self.plan.turn = Some((wait.charge.rule, wait.claim));
-                Continue(Stage::Attempt)
+            RequestState::Granted => {
+                self.plan.queue_head = Some((wait.charge.rule, wait.claim));
+                Continue(AdmissionStage::Attempt)
             }
-            Progress::Waiting(_) if now.monotonic < wait.until => {
+            RequestState::Waiting(_) if now.monotonic < wait.until => {
                 self.state.waited.in_rule_queue = true;
-                Break(Stage::Queued(wait))
+                Break(AdmissionStage::Queued(wait))
             }
             _ => self.deny_queued(&wait.charge),
         }
     }
 
     /// Denies a request that has found no place, or no end, in the queue for the windows of `charge`.
-    fn deny_queued(&mut self, charge: &Charge) -> Next {
+    fn deny_queued(&mut self, charge: &Charge) -> NextStage {
         let (counters, now) = (self.request.limiter.counters(), self.request.now.wall);
         let mut decision = self.request.peek_windows();
-        let gate = self.request.table.gate(charge.rule);
+        let extra = self.request.table.extra_limits(charge.rule);
         let is_own = |state: &WindowState| state.rule == charge.rule;
-        if let Some(bucket) = gate.and_then(Gate::bucket)
+        if let Some(bucket) = extra.and_then(ExtraLimits::bucket)
             && !decision.windows.iter().any(is_own)
         {
-            let reading = bucket.of(charge.key).read(counters, 0, now);
-            let state = bucket.state(charge.rule, reading, true, now);
+            let status = bucket.for_key(charge.key).status(counters, 0, now);
+            let state = bucket.state(charge.rule, status, true, now);
             decision.windows.push(state);
         }
         if decision.outcome == Outcome::Admitted
@@ -168,7 +168,7 @@ impl Transitions<'_> {
         {
             // The room is for the requests in the queue.
             decision.outcome = Outcome::Denied { window };
-            if gate.is_some_and(|gate| gate.response_queue.is_some()) {
+            if extra.is_some_and(|extra| extra.response_queue.is_some()) {
                 decision.reason = DenialReason::InFlight;
             }
             decision.windows[window].remaining = 0;
@@ -179,7 +179,7 @@ impl Transitions<'_> {
 
     // The pools.
 
-    fn attempt(&mut self) -> Next {
+    fn attempt(&mut self) -> NextStage {
         if !self.plan.pools.is_empty() {
             // A request that a window denies must not take tokens from others, even briefly.
             let decision = self.request.peek_windows();
@@ -187,84 +187,84 @@ impl Transitions<'_> {
                 return self.queue_or_deny(decision);
             }
         }
-        self.ask_next()
+        self.claim_next_pool()
     }
 
     /// Asks the next pool, and after the last one the windows.
-    fn ask_next(&mut self) -> Next {
+    fn claim_next_pool(&mut self) -> NextStage {
         let at = self.plan.granted.len();
-        let Some(&Planned { charge, pool, .. }) = self.plan.pools.get(at) else {
-            return self.ask_windows();
+        let Some(&PlannedPool { charge, pool, .. }) = self.plan.pools.get(at) else {
+            return self.check_windows();
         };
         // The rule may have changed while the request waited for an earlier pool.
-        let Some(pool) = self.current(&charge, pool) else {
+        let Some(pool) = self.current_pool(&charge, pool) else {
             self.plan.pools.remove(at);
-            return self.ask_next();
+            return self.claim_next_pool();
         };
         self.plan.pools[at].pool = pool;
-        let Request { limiter, now, .. } = self.request;
+        let RequestContext { limiter, now, .. } = self.request;
         let queue = self.queue_of(charge.rule);
         if queue.is_some() {
-            self.plan.lease_place = None;
+            self.plan.lease_ticket = None;
         } else if self.state.limits.is_some()
-            && self.plan.lease_place.is_none()
+            && self.plan.lease_ticket.is_none()
             && self.request.needs_leases_before(&charge, pool)
         {
             let until = now.monotonic + self.state.lease_wait(limiter);
-            return Continue(Stage::Reserve { until });
+            return Continue(AdmissionStage::AwaitLeases { until });
         }
         let (wait, time) = match queue {
-            Some(queue) => (Wait::InQueue(queue), queue.wait),
-            None if self.state.wait_limits().lease.is_zero() => (Wait::Never, Duration::ZERO),
-            None => (Wait::ForArbiter, self.state.lease_wait(limiter)),
+            Some(queue) => (WaitPolicy::InQueue(queue), queue.wait_max),
+            None if self.state.wait_limits().lease.is_zero() => (WaitPolicy::Never, Duration::ZERO),
+            None => (WaitPolicy::ForArbiter, self.state.lease_wait(limiter)),
         };
-        let (counters, own) = (limiter.counters(), pool.of(charge.key));
-        let Some(claim) = Claim::new(counters, own, pool.cost(&charge), wait, now.wall) else {
-            let state = pool.state(charge.rule, own.read(counters, 0, now.wall), true, now.wall);
+        let (counters, own) = (limiter.counters(), pool.for_key(charge.key));
+        let Some(claim) = PoolRequest::new(counters, own, pool.cost(&charge), wait, now.wall) else {
+            let state = pool.state(charge.rule, own.status(counters, 0, now.wall), true, now.wall);
             return self.deny_by_pool(state, DenialReason::Overflow);
         };
         self.poll_pool(claim, now.monotonic + time, queue.is_some())
     }
 
     /// Returns the pool that the rule of `charge` now has in place of `planned`.
-    fn current(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
-        let gate = self.request.table.gate(charge.rule)?;
-        let mut pools = gate.pools_of(self.request.limiter.counters(), charge.key, self.request.now.wall);
+    fn current_pool(&self, charge: &Charge, planned: PoolEntry) -> Option<PoolEntry> {
+        let extra = self.request.table.extra_limits(charge.rule)?;
+        let mut pools = extra.pools_of(self.request.limiter.counters(), charge.key, self.request.now.wall);
         pools.find(|pool| pool.shape.is_bucket() == planned.shape.is_bucket())
     }
 
-    fn poll_reserve(&mut self, until: Duration) -> Next {
-        match self.plan.lease_place.get_or_insert_default().poll(self.request) {
+    fn poll_leases(&mut self, until: Duration) -> NextStage {
+        match self.plan.lease_ticket.get_or_insert_default().poll(self.request) {
             Poll::Ready(Some(denial)) => self.queue_or_deny(denial),
             Poll::Pending if self.request.now.monotonic < until => {
                 (self.state.wakes_replication, self.state.waited.for_lease) = (true, true);
-                Break(Stage::Reserve { until })
+                Break(AdmissionStage::AwaitLeases { until })
             }
-            _ => self.ask_next(),
+            _ => self.claim_next_pool(),
         }
     }
 
     /// Polls the `claim` on the next pool. Allocates only if the request must wait.
-    fn poll_pool(&mut self, mut claim: Claim, mut until: Duration, mut is_queued: bool) -> Next {
-        let Request { limiter, now, .. } = self.request;
-        let Planned { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
-        if self.current(&charge, pool).is_some_and(|it| it.id != pool.id) {
+    fn poll_pool(&mut self, mut claim: PoolRequest, mut until: Duration, mut is_queued: bool) -> NextStage {
+        let RequestContext { limiter, now, .. } = self.request;
+        let PlannedPool { charge, pool, .. } = self.plan.pools[self.plan.granted.len()];
+        if self.current_pool(&charge, pool).is_some_and(|it| it.id != pool.id) {
             // The bucket has been rewritten in other units.
             drop(claim);
-            return self.ask_next();
+            return self.claim_next_pool();
         }
         let progress = loop {
             let progress = claim.poll(self.request.waker, now.wall);
-            if now.monotonic < until || !matches!(progress, Progress::Waiting(_)) {
+            if now.monotonic < until || !matches!(progress, RequestState::Waiting(_)) {
                 break progress;
             }
             if std::mem::take(&mut is_queued) {
-                claim.unqueue(now.wall);
+                claim.leave_queue(now.wall);
                 until = now.monotonic + self.state.lease_wait(limiter);
             } else if let Some(later) = self.state.extend_or_time_out(self.request) {
                 until = later;
             } else {
-                let is_overdue = self.state.waits_in_full(limiter);
+                let is_overdue = self.state.has_full_lease_wait(limiter);
                 claim.decide_unleased(is_overdue, now.wall);
                 if !is_overdue {
                     self.state.leases = LeaseStatus::Ignored;
@@ -272,29 +272,29 @@ impl Transitions<'_> {
             }
         };
         self.state.wakes_replication |= claim.take_wake();
-        let is_denied = progress == Progress::Denied;
-        let state = pool.state(charge.rule, claim.reading(), is_denied, now.wall);
+        let is_denied = progress == RequestState::Denied;
+        let state = pool.state(charge.rule, claim.status(), is_denied, now.wall);
         match progress {
-            Progress::Granted => {
+            RequestState::Granted => {
                 self.plan.granted.push(state);
                 self.plan.permit.push(claim);
-                self.ask_next()
+                self.claim_next_pool()
             }
-            Progress::Denied => {
+            RequestState::Denied => {
                 // Under a rule that refunds most holds, the request waits for those that have taken its tokens.
-                let gate = self.request.table.gate(charge.rule);
-                let awaits_refunds = gate.is_some_and(|gate| gate.response_queue.is_some());
-                let reason = if awaits_refunds && claim.reading().fits_without_holds {
+                let extra = self.request.table.extra_limits(charge.rule);
+                let awaits_refunds = extra.is_some_and(|extra| extra.response_queue.is_some());
+                let reason = if awaits_refunds && claim.status().fits_without_holds {
                     DenialReason::InFlight
                 } else {
-                    pool.reason()
+                    pool.denial_reason()
                 };
                 self.deny_by_pool(state, reason)
             }
-            Progress::Waiting(retry) => {
+            RequestState::Waiting(retry) => {
                 self.state.waited.in_rule_queue |= is_queued;
                 self.state.waited.for_lease |= !is_queued;
-                Break(Stage::Pool(Box::new(PoolWait {
+                Break(AdmissionStage::AwaitPool(Box::new(PoolWait {
                     claim,
                     is_queued,
                     until,
@@ -304,7 +304,7 @@ impl Transitions<'_> {
         }
     }
 
-    fn deny_by_pool(&mut self, state: WindowState, reason: DenialReason) -> Next {
+    fn deny_by_pool(&mut self, state: WindowState, reason: DenialReason) -> NextStage {
         let mut windows = self.request.peek_windows();
         windows.outcome = Outcome::Admitted;
         let denial = windows.and(Decision::denied_by(state, reason));
@@ -316,51 +316,51 @@ impl Transitions<'_> {
 
     // The windows.
 
-    fn ask_windows(&mut self) -> Next {
+    fn check_windows(&mut self) -> NextStage {
         if self.state.limits.is_none() {
             self.state
-                .replace_decision(self.request.check_windows(Lead::FREE));
+                .replace_decision(self.request.check_windows(LeaseScope::FREE));
             return self.finish(AdmissionEnd::Exhausted);
         }
-        let reserved = self.plan.lease_place.take().and_then(|place| place.waiting);
+        let reserved = self.plan.lease_ticket.take().and_then(|ticket| ticket.handle);
         let wait = WindowWait::start(self.state, self.request, reserved.as_ref());
-        Continue(Stage::Windows(wait))
+        Continue(AdmissionStage::AwaitWindows(wait))
     }
 
-    fn poll_windows(&mut self, mut wait: WindowWait) -> Next {
+    fn poll_windows(&mut self, mut wait: WindowWait) -> NextStage {
         let Poll::Ready(end) = wait.poll(self.state, self.request) else {
-            return Break(Stage::Windows(wait));
+            return Break(AdmissionStage::AwaitWindows(wait));
         };
         drop(wait);
         self.queue_or_finish(end)
     }
 
-    fn queue_or_deny(&mut self, denial: Decision) -> Next {
+    fn queue_or_deny(&mut self, denial: Decision) -> NextStage {
         self.state.replace_decision(denial);
         self.queue_or_finish(AdmissionEnd::Exhausted)
     }
 
     /// Queues a request that a window has denied, if that window has room again in time.
-    fn queue_or_finish(&mut self, end: AdmissionEnd) -> Next {
+    fn queue_or_finish(&mut self, end: AdmissionEnd) -> NextStage {
         let Some((charge, wait)) = self.next_attempt() else {
             return self.finish(end);
         };
         self.state.wakes_replication |= self.plan.permit.release();
         self.plan.granted.clear();
-        self.plan.lease_place = None;
-        if self.plan.turn.as_ref().is_none_or(|turn| turn.0 != charge.rule) {
+        self.plan.lease_ticket = None;
+        if self.plan.queue_head.as_ref().is_none_or(|head| head.0 != charge.rule) {
             return self.join_queue(charge);
         }
         self.state.waited.in_rule_queue = true;
         self.plan.attempts = self.plan.attempts.saturating_add(1);
         let until = self.request.now.monotonic + wait;
-        Continue(Stage::Sleep { until })
+        Continue(AdmissionStage::Sleep { until })
     }
 
     /// Returns the charge whose queue a denied request uses, and the time until its next attempt.
     fn next_attempt(&self) -> Option<(Charge, Duration)> {
-        let Request { limiter, now, .. } = self.request;
-        let Request { table, charges, .. } = self.request;
+        let RequestContext { limiter, now, .. } = self.request;
+        let RequestContext { table, charges, .. } = self.request;
         let rule = self.state.decision.denier()?.rule;
         let queue = match self.state.decision.reason {
             DenialReason::InFlight => self.longest_queue_of(rule)?,
@@ -372,40 +372,40 @@ impl Transitions<'_> {
             |at| at.since(now.wall).max(Duration::from_millis(1)),
         );
         let spread = limiter.counters().round_trip() * JITTER_ROUND_TRIPS;
-        let jitter = spread.mul_f64(fraction(now, limiter.counters().lead()));
-        (wait < queue.wait).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait)))
+        let jitter = spread.mul_f64(jitter_fraction(now, limiter.counters().lead()));
+        (wait < queue.wait_max).then(|| (*charge, (wait.min(SLEEP_MAX) + jitter).min(queue.wait_max)))
     }
 
-    fn deny(&mut self, denial: Decision) -> Next {
+    fn deny(&mut self, denial: Decision) -> NextStage {
         self.state.replace_decision(denial);
         self.finish(AdmissionEnd::Exhausted)
     }
 
     /// Completes the latest decision. `end` applies if it is a denial.
-    fn finish(&mut self, end: AdmissionEnd) -> Next {
-        let Request { limiter, now, .. } = self.request;
-        let Request { table, charges, .. } = self.request;
-        (self.plan.turn, self.plan.lease_place) = (None, None);
+    fn finish(&mut self, end: AdmissionEnd) -> NextStage {
+        let RequestContext { limiter, now, .. } = self.request;
+        let RequestContext { table, charges, .. } = self.request;
+        (self.plan.queue_head, self.plan.lease_ticket) = (None, None);
         let decision = &mut self.state.decision;
         if decision.outcome != Outcome::Admitted {
             self.state.wakes_replication |= self.plan.permit.release();
             limiter.count_denial(table, charges, decision, now.wall);
-            limiter.extend_retry(table, charges, decision, now.wall);
+            limiter.extend_retry_after(table, charges, decision, now.wall);
             decision.order_by(charges);
-            return Break(Stage::Done(end));
+            return Break(AdmissionStage::Done(end));
         }
         self.plan.permit.commit();
         decision.windows.extend(self.plan.granted.drain(..));
         decision.order_by(charges);
         let is_first = |state: &WindowState| charges.iter().any(|charge| state.is_first_use(charge));
         decision.created |= decision.windows.iter().any(is_first);
-        Break(Stage::Done(self.state.admitted_end()))
+        Break(AdmissionStage::Done(self.state.end_if_admitted()))
     }
 }
 
 /// Returns a number in `0..1` that differs between nodes and attempts.
-fn fraction(now: Now, lead: Lead) -> f64 {
-    let seed = [now.wall.0, lead.to_bits()].map(u64::to_le_bytes);
+fn jitter_fraction(now: Now, scope: LeaseScope) -> f64 {
+    let seed = [now.wall.0, scope.to_bits()].map(u64::to_le_bytes);
     let hash = siphasher::sip::SipHasher13::new().hash(seed.as_flattened());
     f64::from(hash as u32) / f64::from(u32::MAX)
 }

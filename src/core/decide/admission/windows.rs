@@ -4,25 +4,25 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::state::{AdmissionEnd, LeaseStatus, Request, State};
+use super::state::{AdmissionEnd, LeaseStatus, RequestContext, AdmissionState};
 use crate::decide::decision::Outcome;
 use crate::decide::limiter::Limiter;
-use crate::decide::waiting::{Waiting, Woken};
-use crate::lease::window::participants::Lead;
+use crate::decide::waiting::{WaitHandle, WakeReason};
+use crate::lease::window::participants::LeaseScope;
 
 /// A request changes queues with a new window. In a full table its rows can evict each other forever, so after this many
 /// changes it is decided without a lease.
-const MOVES_MAX: u32 = 8;
+const REQUEUES_MAX: u32 = 8;
 
 /// The resource that a request lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Resource {
+enum AwaitedResource {
     Lease,
     Tokens,
 }
 
 /// The next step of [`WindowWait::poll`].
-enum Next {
+enum WaitStep {
     Decide,
     Sleep,
     End(AdmissionEnd),
@@ -31,75 +31,75 @@ enum Next {
 /// A request's wait for the rows that its latest decision lists as short.
 #[derive(Debug, Default)]
 pub(super) struct WindowWait {
-    place: Option<(Resource, Waiting<'static>)>,
+    queued: Option<(AwaitedResource, WaitHandle<'static>)>,
     lease_deadline: Option<Duration>,
     token_deadline: Option<Duration>,
     /// No more tokens will come: the next decision that lacks some is final.
-    token_end: Option<AdmissionEnd>,
-    moves: u32,
+    token_outcome: Option<AdmissionEnd>,
+    requeues: u32,
 }
 
 impl WindowWait {
     /// Decides the windows, and returns the wait that follows. A request with a `reserved` place in the leases precedes
     /// later ones.
-    pub(super) fn start(state: &mut State, request: Request<'_>, reserved: Option<&Waiting<'_>>) -> Self {
+    pub(super) fn start(state: &mut AdmissionState, request: RequestContext<'_>, reserved: Option<&WaitHandle<'_>>) -> Self {
         decide(state, request, reserved);
         Self::default()
     }
 
     pub(super) fn deadline(&self) -> Option<Duration> {
-        match self.place.as_ref()?.0 {
-            Resource::Lease => self.lease_deadline,
-            Resource::Tokens => self.token_deadline,
+        match self.queued.as_ref()?.0 {
+            AwaitedResource::Lease => self.lease_deadline,
+            AwaitedResource::Tokens => self.token_deadline,
         }
     }
 
     /// Once this is ready, the caller drops the wait to leave the queues.
-    pub(super) fn poll(&mut self, state: &mut State, request: Request<'_>) -> Poll<AdmissionEnd> {
-        let Request { limiter, now, .. } = request;
+    pub(super) fn poll(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> Poll<AdmissionEnd> {
+        let RequestContext { limiter, now, .. } = request;
         let mut has_decided = false;
         while !state.decision.short.is_empty() {
             let resource = if limiter.awaits_confirmation(&state.decision.short) {
-                Resource::Lease
+                AwaitedResource::Lease
             } else {
-                Resource::Tokens
+                AwaitedResource::Tokens
             };
-            let next = match (resource, self.token_end) {
-                (Resource::Tokens, Some(end)) => Next::End(end),
+            let next = match (resource, self.token_outcome) {
+                (AwaitedResource::Tokens, Some(end)) => WaitStep::End(end),
                 _ if now.monotonic < self.deadline_for(resource, state, request) => {
                     self.wait(resource, state, request, has_decided)
                 }
-                (Resource::Lease, _) => self.give_up_lease(state, request),
-                (Resource::Tokens, _) if state.waited.for_tokens => {
-                    self.token_end = Some(AdmissionEnd::TimedOut);
-                    Next::Decide
+                (AwaitedResource::Lease, _) => self.give_up_lease(state, request),
+                (AwaitedResource::Tokens, _) if state.waited.for_tokens => {
+                    self.token_outcome = Some(AdmissionEnd::TimedOut);
+                    WaitStep::Decide
                 }
-                (Resource::Tokens, _) => {
+                (AwaitedResource::Tokens, _) => {
                     // Waiting is disabled. The tokens serve the client's next request.
-                    want_tokens(state, limiter);
-                    Next::End(AdmissionEnd::TimedOut)
+                    request_tokens(state, limiter);
+                    WaitStep::End(AdmissionEnd::TimedOut)
                 }
             };
             match next {
-                Next::Decide => decide(state, request, self.place.as_ref().map(|(_, waiting)| waiting)),
-                Next::Sleep => return Poll::Pending,
-                Next::End(end) => return Poll::Ready(end),
+                WaitStep::Decide => decide(state, request, self.queued.as_ref().map(|(_, handle)| handle)),
+                WaitStep::Sleep => return Poll::Pending,
+                WaitStep::End(end) => return Poll::Ready(end),
             }
             has_decided = true;
         }
         Poll::Ready(match (state.decision.outcome, state.leases) {
-            (Outcome::Denied { .. }, LeaseStatus::Bound) => AdmissionEnd::Exhausted,
-            _ => state.admitted_end(),
+            (Outcome::Denied { .. }, LeaseStatus::Enforced) => AdmissionEnd::Exhausted,
+            _ => state.end_if_admitted(),
         })
     }
 
-    fn deadline_for(&mut self, resource: Resource, state: &State, request: Request<'_>) -> Duration {
+    fn deadline_for(&mut self, resource: AwaitedResource, state: &AdmissionState, request: RequestContext<'_>) -> Duration {
         let now = request.now.monotonic;
         match resource {
-            Resource::Tokens => *self
+            AwaitedResource::Tokens => *self
                 .token_deadline
                 .get_or_insert(now.saturating_add(state.wait_limits().tokens)),
-            Resource::Lease => *self
+            AwaitedResource::Lease => *self
                 .lease_deadline
                 .get_or_insert_with(|| now + state.lease_wait(request.limiter)),
         }
@@ -107,126 +107,126 @@ impl WindowWait {
 
     /// Ends the wait for a lease. If the arbiter is overloaded, all nodes get here, so each denies the requests
     /// that wait now, except for a key's first request on that node.
-    fn give_up_lease(&mut self, state: &mut State, request: Request<'_>) -> Next {
-        let Request { limiter, now, .. } = request;
+    fn give_up_lease(&mut self, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
+        let RequestContext { limiter, now, .. } = request;
         if let Some(later) = state.extend_or_time_out(request) {
             self.lease_deadline = Some(later);
-            return Next::Decide;
+            return WaitStep::Decide;
         }
-        if let Some((Resource::Lease, waiting)) = self.place.as_ref().filter(|_| state.waits_in_full(limiter))
+        if let Some((AwaitedResource::Lease, handle)) = self.queued.as_ref().filter(|_| state.has_full_lease_wait(limiter))
         {
-            let (counters, room) = (limiter.counters(), limiter.waiting());
-            for short in &state.decision.short {
-                let row = counters.leased_row(short.row, now.wall);
+            let (counters, queues) = (limiter.counters(), limiter.waiting());
+            for shortfall in &state.decision.short {
+                let row = counters.leased_row(shortfall.row, now.wall);
                 let (own, hits) = row.map_or((0, 0), |row| (row.view.own, row.unused()));
                 if own > 0 {
-                    room.remain(short.row, hits);
+                    queues.remain(shortfall.row, hits);
                 } else {
-                    room.keep_first(short.row, hits);
+                    queues.deny_all_but_first(shortfall.row, hits);
                 }
             }
             let denial_by = |row| limiter.final_denial_by(request.table, request.charges, row, now.wall);
-            if let Some(denial) = waiting.denied_by().and_then(denial_by) {
+            if let Some(denial) = handle.denied_by().and_then(denial_by) {
                 state.replace_decision(denial);
-                return Next::End(AdmissionEnd::TimedOut);
+                return WaitStep::End(AdmissionEnd::TimedOut);
             }
         }
         state.leases = LeaseStatus::Ignored;
-        Next::Decide
+        WaitStep::Decide
     }
 
     /// Queues the request and waits. Every change of queue is followed by a decision, so no wake-up is lost.
     fn wait(
         &mut self,
-        resource: Resource,
-        state: &mut State,
-        request: Request<'_>,
+        resource: AwaitedResource,
+        state: &mut AdmissionState,
+        request: RequestContext<'_>,
         has_decided: bool,
-    ) -> Next {
-        let Some((_, waiting)) = self.place.as_mut().filter(|place| place.0 == resource) else {
-            return self.enter(resource, state, request);
+    ) -> WaitStep {
+        let Some((_, handle)) = self.queued.as_mut().filter(|queued| queued.0 == resource) else {
+            return self.enqueue(resource, state, request);
         };
-        if !waiting.is_for(&state.decision.short) {
+        if !handle.is_for(&state.decision.short) {
             // It keeps its place however full the queues are.
-            waiting.turn_to(&state.decision.short);
-            self.note_move(state, request.limiter);
-            if resource == Resource::Tokens {
-                want_tokens(state, request.limiter);
+            handle.turn_to(&state.decision.short);
+            self.record_requeue(state, request.limiter);
+            if resource == AwaitedResource::Tokens {
+                request_tokens(state, request.limiter);
             }
-            return Next::Decide;
+            return WaitStep::Decide;
         }
-        if has_decided && resource == Resource::Lease {
-            waiting.announce();
+        if has_decided && resource == AwaitedResource::Lease {
+            handle.announce_demand();
             state.wakes_replication = true;
         }
-        match Pin::new(&mut *waiting).poll(&mut Context::from_waker(request.waker)) {
-            Poll::Pending => Next::Sleep,
-            Poll::Ready(Woken::Retry) => Next::Decide,
-            Poll::Ready(Woken::Exhausted) => {
-                let denied_by = waiting.denied_by();
-                self.place = None;
+        match Pin::new(&mut *handle).poll(&mut Context::from_waker(request.waker)) {
+            Poll::Pending => WaitStep::Sleep,
+            Poll::Ready(WakeReason::Retry) => WaitStep::Decide,
+            Poll::Ready(WakeReason::Exhausted) => {
+                let denied_by = handle.denied_by();
+                self.queued = None;
                 let Some(row) = denied_by else {
-                    self.token_end = Some(AdmissionEnd::Exhausted);
-                    return Next::Decide;
+                    self.token_outcome = Some(AdmissionEnd::Exhausted);
+                    return WaitStep::Decide;
                 };
                 // Another decision could take the lease of a request that came earlier.
-                request.denial_by(row).map_or(Next::Decide, |denial| {
+                request.denial_by(row).map_or(WaitStep::Decide, |denial| {
                     state.replace_decision(denial);
-                    Next::End(AdmissionEnd::Exhausted)
+                    WaitStep::End(AdmissionEnd::Exhausted)
                 })
             }
         }
     }
 
-    fn enter(&mut self, resource: Resource, state: &mut State, request: Request<'_>) -> Next {
-        self.place = None;
-        let (limiter, short) = (request.limiter, &state.decision.short);
-        let room = limiter.waiting();
-        let waiting = match resource {
-            Resource::Lease if limiter.is_spoken_for(short, request.now.wall) => {
+    fn enqueue(&mut self, resource: AwaitedResource, state: &mut AdmissionState, request: RequestContext<'_>) -> WaitStep {
+        self.queued = None;
+        let (limiter, shortfall) = (request.limiter, &state.decision.short);
+        let queues = limiter.waiting();
+        let handle = match resource {
+            AwaitedResource::Lease if limiter.is_spoken_for(shortfall, request.now.wall) => {
                 state.decision.short.clear();
-                return Next::End(AdmissionEnd::Exhausted);
+                return WaitStep::End(AdmissionEnd::Exhausted);
             }
-            Resource::Lease => room.enter_shared_briefly(short),
+            AwaitedResource::Lease => queues.enter_shared_briefly(shortfall),
             // Queued first, so that the tokens find the request.
-            Resource::Tokens => room.enter_shared(short).filter(|_| want_tokens(state, limiter)),
+            AwaitedResource::Tokens => queues.enter_shared(shortfall).filter(|_| request_tokens(state, limiter)),
         };
-        match (resource, &waiting) {
-            (Resource::Lease, Some(_)) => state.waited.for_lease = true,
-            (Resource::Tokens, Some(_)) => state.waited.for_tokens = true,
-            (Resource::Lease, None) => state.leases = LeaseStatus::Ignored,
-            (Resource::Tokens, None) => return Next::End(AdmissionEnd::QueueFull),
+        match (resource, &handle) {
+            (AwaitedResource::Lease, Some(_)) => state.waited.for_lease = true,
+            (AwaitedResource::Tokens, Some(_)) => state.waited.for_tokens = true,
+            (AwaitedResource::Lease, None) => state.leases = LeaseStatus::Ignored,
+            (AwaitedResource::Tokens, None) => return WaitStep::End(AdmissionEnd::QueueFull),
         }
-        self.place = waiting.map(|waiting| (resource, waiting));
-        self.note_move(state, limiter);
-        Next::Decide
+        self.queued = handle.map(|handle| (resource, handle));
+        self.record_requeue(state, limiter);
+        WaitStep::Decide
     }
 
-    fn note_move(&mut self, state: &mut State, limiter: &Limiter) {
-        self.moves += 1;
-        if self.moves > MOVES_MAX && !limiter.counters().lead().is_free() {
+    fn record_requeue(&mut self, state: &mut AdmissionState, limiter: &Limiter) {
+        self.requeues += 1;
+        if self.requeues > REQUEUES_MAX && !limiter.counters().lead().is_free() {
             state.leases = LeaseStatus::Ignored;
         }
     }
 }
 
 /// Returns false if replication has too many rows to ask for.
-fn want_tokens(state: &mut State, limiter: &Limiter) -> bool {
+fn request_tokens(state: &mut AdmissionState, limiter: &Limiter) -> bool {
     state.wakes_replication = true;
     limiter.want(&state.decision.short)
 }
 
 /// Decides the windows again, for a request that has this place in the queues.
-fn decide(state: &mut State, request: Request<'_>, waiting: Option<&Waiting<'_>>) {
+fn decide(state: &mut AdmissionState, request: RequestContext<'_>, handle: Option<&WaitHandle<'_>>) {
     let counters = request.limiter.counters();
-    let lead = if state.leases == LeaseStatus::Ignored {
-        counters.note_lease_timeout(request.now.wall);
-        Lead::FREE
+    let scope = if state.leases == LeaseStatus::Ignored {
+        counters.record_lease_timeout(request.now.wall);
+        LeaseScope::FREE
     } else {
         counters.lead()
     };
-    waiting.inspect(|waiting| waiting.set_deciding(true));
-    let decision = request.check_windows(lead);
-    waiting.inspect(|waiting| waiting.set_deciding(decision.short.is_empty()));
+    handle.inspect(|handle| handle.set_deciding(true));
+    let decision = request.check_windows(scope);
+    handle.inspect(|handle| handle.set_deciding(decision.short.is_empty()));
     state.replace_decision(decision);
 }

@@ -25,7 +25,7 @@ static RESET: HeaderName = HeaderName::from_static("ratelimit-reset");
 pub const X_WEIR_DENIED: HeaderName = HeaderName::from_static("x-weir-denied");
 
 /// Where header fields are put, each in the place of those of its name.
-pub trait FieldSink {
+pub trait HeaderSink {
     /// Any value.
     fn set(&mut self, name: &HeaderName, value: &HeaderValue);
 
@@ -38,7 +38,7 @@ pub trait FieldSink {
     }
 }
 
-impl FieldSink for HeaderMap {
+impl HeaderSink for HeaderMap {
     fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
         self.insert(name, value.clone());
     }
@@ -72,7 +72,7 @@ impl HeaderNames {
                 windows.push((window.period, WindowNames::new(window.period)));
             }
         }
-        let rules = rules.places().iter().map(|rule| {
+        let rules = rules.slots().iter().map(|rule| {
             let rule = rule.as_ref()?;
             Some((rule.name.clone(), rule.options.headers))
         });
@@ -88,14 +88,14 @@ impl HeaderNames {
         use Period::{Day, Hour, Minute, Month, Second, Year};
         let usual = [Second, Minute, Hour, Day, Month, Year].into_iter();
         let others = usual
-            .filter(|period| self.of(*period).is_none())
+            .filter(|period| self.for_period(*period).is_none())
             .map(WindowNames::new);
         let windows = self.windows.iter().map(|(_, names)| names.clone()).chain(others);
         let named = windows.flat_map(|names| [names.limit, names.remaining]);
         named.chain([&LIMIT, &REMAINING, &RESET].map(Clone::clone))
     }
 
-    fn of(&self, period: Period) -> Option<&WindowNames> {
+    fn for_period(&self, period: Period) -> Option<&WindowNames> {
         self.windows
             .iter()
             .find(|(known, _)| *known == period)
@@ -103,22 +103,22 @@ impl HeaderNames {
     }
 
     /// The style of the rule at `place`, where all others have `general`.
-    fn style(&self, place: usize, general: HeaderStyle) -> HeaderStyle {
+    fn style(&self, index: usize, default: HeaderStyle) -> HeaderStyle {
         self.rules
-            .get(place)
+            .get(index)
             .and_then(|(_, style)| *style)
-            .unwrap_or(general)
+            .unwrap_or(default)
     }
 
     /// The name of the rule at `place`.
-    pub(crate) fn rule(&self, place: usize) -> &str {
-        self.rules.get(place).map_or("", |(name, _)| name)
+    pub(crate) fn rule_name(&self, index: usize) -> &str {
+        self.rules.get(index).map_or("", |(name, _)| name)
     }
 }
 
 impl WindowNames {
     fn new(period: Period) -> Self {
-        let window = match told_as(period) {
+        let window = match header_period(period) {
             week if week.is_billing() => week.to_string(),
             Period::Every(millis) if millis.get().is_multiple_of(1000) => (millis.get() / 1000).to_string(),
             period => period.to_string(),
@@ -136,27 +136,27 @@ impl WindowNames {
 
 /// Adds to `headers` what `settings` let a client know of `decision`.
 pub fn apply(decision: &Decision, names: &HeaderNames, settings: HeaderSettings, headers: &mut HeaderMap) {
-    tell(decision, names, settings, headers);
+    write_headers(decision, names, settings, headers);
 }
 
 /// The same, where fields need not go into a map.
-pub fn tell(
+pub fn write_headers(
     decision: &Decision,
     names: &HeaderNames,
     settings: HeaderSettings,
-    headers: &mut impl FieldSink,
+    headers: &mut impl HeaderSink,
 ) {
     if !settings.hidden {
         apply_styles(decision, names, settings.style, headers);
     }
     if let Outcome::Denied { window } = decision.outcome
-        && let Some(stopping) = decision.windows.get(window)
+        && let Some(denier) = decision.windows.get(window)
         && settings.explains_denials
     {
-        let rule = names.rule(stopping.rule);
+        let rule = names.rule_name(denier.rule);
         headers.set(
             &X_WEIR_DENIED,
-            &explain(rule, Some(stopping.label()), decision.reason),
+            &explain(rule, Some(denier.label()), decision.reason),
         );
     }
 }
@@ -164,22 +164,22 @@ pub fn tell(
 fn apply_styles(
     decision: &Decision,
     names: &HeaderNames,
-    general: HeaderStyle,
-    headers: &mut impl FieldSink,
+    default: HeaderStyle,
+    headers: &mut impl HeaderSink,
 ) {
-    let style = |window: &WindowState| names.style(window.rule, general);
+    let style = |window: &WindowState| names.style(window.rule, default);
     let is_kong = |window: &WindowState| matches!(style(window), HeaderStyle::Kong | HeaderStyle::Both);
     let is_ietf = |window: &WindowState| matches!(style(window), HeaderStyle::Ietf | HeaderStyle::Both);
-    apply_kongs(decision, names, is_kong, headers);
+    apply_kong_style(decision, names, is_kong, headers);
     if decision.windows.iter().any(is_ietf) {
-        let told = decision.windows.iter().filter(|window| is_ietf(window));
-        structured::apply(told, names, headers);
+        let reported = decision.windows.iter().filter(|window| is_ietf(window));
+        structured::apply(reported, names, headers);
     }
     if let Outcome::Denied { window } = decision.outcome
-        && let Some(stopping) = decision.windows.get(window)
-        && style(stopping) != HeaderStyle::None
+        && let Some(denier) = decision.windows.get(window)
+        && style(denier) != HeaderStyle::None
     {
-        headers.set_number(&RETRY_AFTER, stopping.reset_seconds);
+        headers.set_number(&RETRY_AFTER, denier.reset_seconds);
     }
 }
 
@@ -193,7 +193,7 @@ fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderVa
     let window = window.map_or(String::new(), |label| format!(";window=\"{label}\""));
     let text = format!(
         "{}{window};reason=\"{}\"",
-        structured::string(rule),
+        structured::quote(rule),
         reason.label()
     );
     HeaderValue::try_from(text).expect("names are written in visible ASCII")
@@ -201,7 +201,7 @@ fn explain(rule: &str, window: Option<String>, reason: DenialReason) -> HeaderVa
 
 /// The period whose headers tell of windows of `period`. Kong's `rate-limiting-advanced` calls 30 days a month, and 365 days
 /// a year.
-fn told_as(period: Period) -> Period {
+fn header_period(period: Period) -> Period {
     const DAY_MILLIS: u64 = 86_400_000;
     match period {
         Period::Every(millis) if millis.get() == 30 * DAY_MILLIS => Period::Month,
@@ -211,29 +211,29 @@ fn told_as(period: Period) -> Period {
 }
 
 /// Where several rules share a period, its headers tell of the one with the least left.
-fn apply_kongs(
+fn apply_kong_style(
     decision: &Decision,
     names: &HeaderNames,
-    is_told: impl Fn(&WindowState) -> bool,
-    headers: &mut impl FieldSink,
+    is_reported: impl Fn(&WindowState) -> bool,
+    headers: &mut impl HeaderSink,
 ) {
     // The tightest window: the least that remains; of several, the longest.
-    let told = decision.windows.iter().filter(|window| is_told(window));
-    let Some(tightest) = told.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
+    let reported = decision.windows.iter().filter(|window| is_reported(window));
+    let Some(tightest) = reported.min_by_key(|w| (w.remaining, Reverse(w.period.nominal()))) else {
         return;
     };
     // Only windows have headers of their own.
-    let is_told = |window: &WindowState| window.is_window() && is_told(window);
-    let told = decision.windows.iter().enumerate();
-    for (at, window) in told.filter(|(_, window)| is_told(window)) {
-        if is_tightest_of_period(at, window, &decision.windows, is_told) {
-            let made;
-            let names = match names.of(window.period) {
+    let is_reported = |window: &WindowState| window.is_window() && is_reported(window);
+    let reported = decision.windows.iter().enumerate();
+    for (at, window) in reported.filter(|(_, window)| is_reported(window)) {
+        if is_tightest_of_period(at, window, &decision.windows, is_reported) {
+            let created;
+            let names = match names.for_period(window.period) {
                 Some(names) => names,
                 // A window of a length that no rule had when the names were made: changed since, without a reload.
                 None => {
-                    made = WindowNames::new(window.period);
-                    &made
+                    created = WindowNames::new(window.period);
+                    &created
                 }
             };
             headers.set_number(&names.limit, window.limit);
@@ -249,12 +249,12 @@ fn is_tightest_of_period(
     at: usize,
     window: &WindowState,
     all: &[WindowState],
-    is_told: impl Fn(&WindowState) -> bool,
+    is_reported: impl Fn(&WindowState) -> bool,
 ) -> bool {
     let rank = |at: usize, w: &WindowState| (w.remaining, w.limit, at);
     let same_period = all
         .iter()
         .enumerate()
-        .filter(|(_, other)| told_as(other.period) == told_as(window.period) && is_told(other));
+        .filter(|(_, other)| header_period(other.period) == header_period(window.period) && is_reported(other));
     same_period.map(|(other_at, other)| rank(other_at, other)).min() == Some(rank(at, window))
 }

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use http::header::{HeaderName, HeaderValue};
 
-use super::{FieldSink, HeaderNames};
+use super::{HeaderSink, HeaderNames};
 use crate::decide::decision::WindowState;
 
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
@@ -17,13 +17,13 @@ const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy")
 pub(crate) fn apply<'w>(
     windows: impl Iterator<Item = &'w WindowState>,
     names: &HeaderNames,
-    headers: &mut impl FieldSink,
+    headers: &mut impl HeaderSink,
 ) {
     let (mut available, mut policies) = (String::new(), String::new());
     for window in windows {
         let separator = if available.is_empty() { "" } else { ", " };
-        let name = format!("{}-{}", names.rule(window.rule), window.label());
-        let name = string(&name);
+        let name = format!("{}-{}", names.rule_name(window.rule), window.label());
+        let name = quote(&name);
         let length = window.period.nominal().as_millis().div_ceil(1000);
         // Writing to a string does not fail.
         let _ = write!(
@@ -48,24 +48,24 @@ pub(crate) fn apply<'w>(
 }
 
 /// `text` as a String of RFC 9651 (section 3.3.3), which holds visible ASCII and spaces.
-pub(crate) fn string(text: &str) -> String {
-    let mut string = String::with_capacity(text.len() + 2);
-    string.push('"');
+pub(crate) fn quote(text: &str) -> String {
+    let mut quoted = String::with_capacity(text.len() + 2);
+    quoted.push('"');
     for char in text.chars() {
         match char {
-            '"' | '\\' => string.extend(['\\', char]),
-            ' '..='~' => string.push(char),
-            _ => string.push('?'),
+            '"' | '\\' => quoted.extend(['\\', char]),
+            ' '..='~' => quoted.push(char),
+            _ => quoted.push('?'),
         }
     }
-    string.push('"');
-    string
+    quoted.push('"');
+    quoted
 }
 
 #[cfg(test)]
 mod tests {
     use http::HeaderMap;
-    use weir_rules::{HeaderSettings, HeaderStyle, Rule, Significance, SyncMode};
+    use weir_rules::{HeaderSettings, HeaderStyle, Rule, SendThresholds, SyncMode};
 
     use crate::decide::headers;
     use crate::decide::limiter::Limiter;
@@ -75,7 +75,7 @@ mod tests {
     fn fields(name: &str, windows: &[&str], requests: usize) -> [String; 2] {
         let windows = windows.iter().map(|text| text.parse().unwrap());
         let rules = vec![Rule::new(name, windows)];
-        let limiter = Limiter::new(rules, SyncMode::Gossip, Significance::default(), 64);
+        let limiter = Limiter::new(rules, SyncMode::Gossip, SendThresholds::default(), 64);
         let decisions = (0..requests).map(|_| limiter.check(&[charge(0)], NOW));
         let decision = decisions.last().unwrap();
         let settings = HeaderSettings {
@@ -97,7 +97,7 @@ mod tests {
     }
 
     /// What another implementation of RFC 9651 reads in a field: names with their parameters.
-    fn read(field: &str) -> Vec<(String, Vec<(String, i64)>)> {
+    fn parse_field(field: &str) -> Vec<(String, Vec<(String, i64)>)> {
         let list: sfv::List = sfv::Parser::new(field)
             .parse()
             .expect("a list of structured items");
@@ -132,12 +132,12 @@ mod tests {
             ("hour", [("q", 50), ("w", 3600)]),
         ];
         assert_eq!(
-            read(&policy),
+            parse_field(&policy),
             windows.map(|(name, parameters)| expected(name, parameters))
         );
-        assert_eq!(read(&available).len(), 2);
+        assert_eq!(parse_field(&available).len(), 2);
         // The draft's own examples are of the same form.
-        assert_eq!(read(r#""hour";q=1000;w=3600, "day";q=5000;w=86400"#).len(), 2);
+        assert_eq!(parse_field(r#""hour";q=1000;w=3600, "day";q=5000;w=86400"#).len(), 2);
     }
 
     #[test]

@@ -3,16 +3,16 @@
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_rules::{Companion, KeyHash, RowKey, UnixMillis};
+use weir_rules::{CompanionKind, KeyHash, RowKey, UnixMillis};
 
 use super::Limiter;
 use crate::clients::OverrideKind;
-use crate::decide::decision::{Charge, Decision, DenialReason, Due, Outcome, WindowState};
+use crate::decide::decision::{Charge, Decision, DenialReason, SyncAction, Outcome, WindowState};
 use crate::decide::rules::compiled::RuleTable;
-use crate::decide::rules::non_window::Gate;
+use crate::decide::rules::non_window::ExtraLimits;
 use crate::decide::rules::window::WindowEntry;
-use crate::decide::window_check::{Step, seconds_until};
-use crate::lease::window::participants::Lead;
+use crate::decide::window_check::{WindowCheck, seconds_until};
+use crate::lease::window::participants::LeaseScope;
 
 /// An active ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +69,8 @@ impl Limiter {
         else {
             return;
         };
-        let gate = table.gate(charge.rule);
-        let bans = gate.and_then(|gate| gate.ban.as_ref().zip(gate.bans(&self.counters, charge.key)));
+        let extra = table.extra_limits(charge.rule);
+        let bans = extra.and_then(|extra| extra.ban.as_ref().zip(extra.ban_registers(&self.counters, charge.key)));
         // A request that waited can be denied after its key was banned.
         let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_none())
         else {
@@ -81,21 +81,21 @@ impl Limiter {
         let denials = self.counters.counts_of(&row).total_in(policy.mode);
         if denials < policy.limit {
             self.counters.add(&row, 1, now);
-            decision.due = Due::Await;
+            decision.due = SyncAction::Await;
         }
         if denials + 1 < policy.limit {
             return;
         }
         if registers.ban(ban.duration, now) {
             self.bans_issued.fetch_add(1, Relaxed);
-            (decision.due, decision.created) = (Due::Await, true);
+            (decision.due, decision.created) = (SyncAction::Await, true);
         } else {
             self.bans_dropped.fetch_add(1, Relaxed);
         }
     }
 
     /// Raises the `Retry-After` of a denial to the time at which all limits of `charges` have room.
-    pub(crate) fn extend_retry(
+    pub(crate) fn extend_retry_after(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -108,19 +108,19 @@ impl Limiter {
         let windows = self.peek_windows(table, charges, now);
         let buckets = charges.iter().filter_map(|charge| {
             let bucket = table
-                .gate(charge.rule)?
+                .extra_limits(charge.rule)?
                 .bucket_of(&self.counters, charge.key, now)?;
             Some(
                 bucket
-                    .of(charge.key)
-                    .read(&self.counters, bucket.cost(charge), now)
+                    .for_key(charge.key)
+                    .status(&self.counters, bucket.cost(charge), now)
                     .fits_at,
             )
         });
         let bans = charges.iter().filter_map(|charge| {
             table
-                .gate(charge.rule)?
-                .bans(&self.counters, charge.key)?
+                .extra_limits(charge.rule)?
+                .ban_registers(&self.counters, charge.key)?
                 .banned_until(now)
         });
         let waits = buckets.chain(bans).map(|at| seconds_until(at, now));
@@ -133,12 +133,12 @@ impl Limiter {
     }
 
     pub(super) fn row_of(&self, entry: &WindowEntry, charge: &Charge, now: UnixMillis) -> RowKey {
-        let lead = Lead::FREE;
-        Step { entry, charge, lead }.row_key(&self.counters, entry.period.window_at(now))
+        let scope = LeaseScope::FREE;
+        WindowCheck { entry, charge, scope }.row_key(&self.counters, entry.period.window_at(now))
     }
 
     /// Adds the bans, buckets and concurrency limits of `charges` to the result of [`Limiter::peek`].
-    pub(super) fn peek_gates(
+    pub(super) fn peek_extra_limits(
         &self,
         table: &RuleTable,
         charges: &[Charge],
@@ -146,19 +146,19 @@ impl Limiter {
         now: UnixMillis,
     ) {
         for charge in charges {
-            let gate = table.gate(charge.rule);
-            let pools = gate
+            let extra = table.extra_limits(charge.rule);
+            let pools = extra
                 .into_iter()
-                .flat_map(|gate| gate.pools_of(&self.counters, charge.key, now));
+                .flat_map(|extra| extra.pools_of(&self.counters, charge.key, now));
             let pools = pools.map(|pool| {
                 let cost = pool.cost(charge);
-                let reading = pool.of(charge.key).read(&self.counters, cost, now);
-                let is_denied = reading.available < cost;
-                let state = pool.state(charge.rule, reading, is_denied, now);
-                (state, is_denied.then(|| pool.reason()))
+                let status = pool.for_key(charge.key).status(&self.counters, cost, now);
+                let is_denied = status.available < cost;
+                let state = pool.state(charge.rule, status, is_denied, now);
+                (state, is_denied.then(|| pool.denial_reason()))
             });
             let bans = [
-                gate.and_then(|gate| gate.banned(&self.counters, charge, now)),
+                extra.and_then(|extra| extra.active_ban(&self.counters, charge, now)),
                 table.operator_ban(&self.counters, &[*charge], now),
             ];
             let ban = bans.into_iter().flatten().max_by_key(|state| state.window.end);
@@ -177,40 +177,40 @@ impl Limiter {
     }
 
     /// Fills the buckets of `key`, and lifts its ban.
-    pub(super) fn reset_gate(&self, gate: &Gate, key: KeyHash, now: UnixMillis) {
-        if let Some(pool) = gate.bucket_of(&self.counters, key, now) {
-            pool.of(key).reset(&self.counters, now);
+    pub(super) fn reset_extra_limits(&self, extra: &ExtraLimits, key: KeyHash, now: UnixMillis) {
+        if let Some(pool) = extra.bucket_of(&self.counters, key, now) {
+            pool.for_key(key).reset(&self.counters, now);
         }
-        self.lift_ban_of(gate, key, now);
+        self.lift_ban_of(extra, key, now);
     }
 
     /// Returns the end of the active ban of `key` under the rule at `place`.
     #[doc(hidden)]
     #[must_use]
-    pub fn banned_until(&self, place: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
+    pub fn banned_until(&self, index: usize, key: KeyHash, now: UnixMillis) -> Option<UnixMillis> {
         let table = self.table.load();
-        table.gate(place)?.bans(&self.counters, key)?.banned_until(now)
+        table.extra_limits(index)?.ban_registers(&self.counters, key)?.banned_until(now)
     }
 
     /// Lifts the ban of `key` under the rule at `place`, and forgets its denials. Returns whether it was banned. The caller
     /// then wakes replication.
-    pub fn lift_ban(&self, place: usize, key: KeyHash, now: UnixMillis) -> bool {
+    pub fn lift_ban(&self, index: usize, key: KeyHash, now: UnixMillis) -> bool {
         let table = self.table.load();
         table
-            .gate(place)
-            .is_some_and(|gate| self.lift_ban_of(gate, key, now))
+            .extra_limits(index)
+            .is_some_and(|extra| self.lift_ban_of(extra, key, now))
     }
 
-    fn lift_ban_of(&self, gate: &Gate, key: KeyHash, now: UnixMillis) -> bool {
-        let bans = gate.ban.as_ref().zip(gate.bans(&self.counters, key));
+    fn lift_ban_of(&self, extra: &ExtraLimits, key: KeyHash, now: UnixMillis) -> bool {
+        let bans = extra.ban.as_ref().zip(extra.ban_registers(&self.counters, key));
         let Some((ban, registers)) = bans.filter(|(_, registers)| registers.banned_until(now).is_some())
         else {
             return false;
         };
-        registers.lift(now);
+        registers.lift_bans(now);
         let denials = ban.denials.id.resets_of(key, ban.denials.period.window_at(now));
         // With too many resets the ban is still lifted, and the next denial in this window renews it.
-        let _ = self.counters.count_resets(&[denials], now);
+        let _ = self.counters.record_resets(&[denials], now);
         registers.banned_until(now).is_none()
     }
 
@@ -218,17 +218,17 @@ impl Limiter {
     #[must_use]
     pub fn bans(&self, now: UnixMillis) -> Vec<Ban> {
         let table = self.table.load();
-        let gates = table.gates().filter_map(|(place, gate)| {
-            Some((gate.ban.as_ref()?.id.companion(Companion::Ban), (place, gate)))
+        let extras = table.all_extra_limits().filter_map(|(index, extra)| {
+            Some((extra.ban.as_ref()?.id.companion(CompanionKind::Ban), (index, extra)))
         });
-        let gates: HashMap<_, _> = gates.collect();
+        let extras: HashMap<_, _> = extras.collect();
         let mut bans = Vec::new();
-        if !gates.is_empty() && self.counters.ban_classes().is_in_use(now) {
+        if !extras.is_empty() && self.counters.ban_classes().is_in_use(now) {
             self.counters.for_each_live(|_, view| {
                 let RowKey { rule, window, key } = view.key;
-                if let Some(&(rule, gate)) = gates.get(&rule)
-                    && let Some(until) = gate
-                        .bans(&self.counters, key)
+                if let Some(&(rule, extra)) = extras.get(&rule)
+                    && let Some(until) = extra
+                        .ban_registers(&self.counters, key)
                         .and_then(|bans| bans.ban_in(window, now))
                 {
                     bans.push(Ban { rule, key, until });
@@ -236,7 +236,7 @@ impl Limiter {
             });
         }
         let families = table.rules.iter().filter(|(_, rule)| rule.overrides.is_none());
-        let families = families.filter_map(|(place, _)| Some((table.client_entry(place)?.family, place)));
+        let families = families.filter_map(|(index, _)| Some((table.client_settings(index)?.family, index)));
         let families: HashMap<_, _> = families.collect();
         self.clients().for_each(OverrideKind::Ban, now, |ban| {
             let (key, until) = (ban.client.key(), ban.until());
@@ -265,27 +265,27 @@ impl Limiter {
     #[must_use]
     pub fn key_loads(&self) -> Vec<KeyLoad> {
         let table = self.table.load();
-        let mut places = HashMap::new();
-        for (place, gate) in table.gates() {
-            places.extend(gate.pools.iter().map(|pool| (pool.id, (place, false))));
-            places.insert(gate.turn_id(), (place, true));
+        let mut indices = HashMap::new();
+        for (index, extra) in table.all_extra_limits() {
+            indices.extend(extra.pools.iter().map(|pool| (pool.id, (index, false))));
+            indices.insert(extra.queue_id(), (index, true));
         }
         let mut loads = Vec::new();
         self.counters.pools().for_each(|pool, held, queued| {
-            if let Some(&(rule, is_turn)) = places.get(&pool.rule) {
+            if let Some(&(rule, is_head)) = indices.get(&pool.rule) {
                 loads.push(KeyLoad {
                     rule,
                     key: pool.key,
-                    slots: if is_turn { 0 } else { held },
-                    queued: queued as u64 + if is_turn { held } else { 0 },
+                    slots: if is_head { 0 } else { held },
+                    queued: queued as u64 + if is_head { held } else { 0 },
                 });
             }
         });
         loads.sort_unstable_by_key(|load| (load.rule, load.key));
-        loads.dedup_by(|next, kept| {
-            let is_same = (next.rule, next.key) == (kept.rule, kept.key);
+        loads.dedup_by(|next, merged| {
+            let is_same = (next.rule, next.key) == (merged.rule, merged.key);
             if is_same {
-                (kept.slots, kept.queued) = (kept.slots + next.slots, kept.queued + next.queued);
+                (merged.slots, merged.queued) = (merged.slots + next.slots, merged.queued + next.queued);
             }
             is_same
         });

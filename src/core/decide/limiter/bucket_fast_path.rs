@@ -3,7 +3,7 @@
 use weir_rules::UnixMillis;
 
 use super::Limiter;
-use crate::decide::decision::{Charge, Decision, Due};
+use crate::decide::decision::{Charge, Decision, SyncAction};
 
 impl Limiter {
     /// Admits `charge` as an [`Admission`](crate::decide::Admission) would, if its only quota is a bucket and it needs no wait.
@@ -12,20 +12,20 @@ impl Limiter {
     #[must_use]
     pub fn take_tokens(&self, charge: &Charge, now: UnixMillis) -> Option<Decision> {
         let (table, counters) = (self.table.load(), &*self.counters);
-        let gate = table.gate(charge.rule)?;
-        if gate.pools.len() != 1
-            || gate.response_queue.is_some()
+        let extra = table.extra_limits(charge.rule)?;
+        if extra.pools.len() != 1
+            || extra.response_queue.is_some()
             || !table.windows(charge.rule).is_empty()
             || table.operator_ban(counters, &[*charge], now).is_some()
-            || gate.banned(counters, charge, now).is_some()
+            || extra.active_ban(counters, charge, now).is_some()
         {
             return None;
         }
-        let bucket = gate.bucket_of(counters, charge.key, now)?;
-        let (reading, wakes) = bucket.of(charge.key).take(counters, bucket.cost(charge), now)?;
-        let state = bucket.state(charge.rule, reading, false, now);
+        let bucket = extra.bucket_of(counters, charge.key, now)?;
+        let (status, wakes) = bucket.for_key(charge.key).take(counters, bucket.cost(charge), now)?;
+        let state = bucket.state(charge.rule, status, false, now);
         let mut decision = Decision {
-            due: if wakes { Due::Wake } else { Due::No },
+            due: if wakes { SyncAction::Wake } else { SyncAction::No },
             created: state.is_first_use(charge),
             ..Decision::default()
         };

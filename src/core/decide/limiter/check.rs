@@ -9,16 +9,16 @@ use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
 use super::Limiter;
-use crate::decide::decision::{Charge, Decision, DenialReason, Due, Outcome};
-use crate::decide::denial::{denial, glance};
+use crate::decide::decision::{Charge, Decision, DenialReason, SyncAction, Outcome};
+use crate::decide::denial::{build_denial, peek_window};
 use crate::decide::rules::compiled::RuleTable;
 use crate::decide::rules::window::WindowEntry;
-use crate::decide::window_check::{Answer, Held, Hold, Step, Stop, Terms};
-use crate::gossip::push::urgency::{Change, Urgency};
-use crate::lease::window::participants::Lead;
+use crate::decide::window_check::{CheckResult, ReservedHits, ReservedSlot, WindowCheck, ReserveFailure, Quota};
+use crate::gossip::push::urgency::{RowChange, PushUrgency};
+use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size;
 use crate::table::Backoff;
-use crate::table::storage::slot::{Counts, Taking};
+use crate::table::storage::slot::{Counts, CountMode};
 
 /// Times that a decision gives way to others that reserved before it. Those need a microsecond unless
 /// the scheduler takes them off their core; beyond this, it denies: early, never late.
@@ -32,8 +32,8 @@ impl Limiter {
         let table = self.table.load();
         for charge in charges {
             for entry in table.windows(charge.rule) {
-                let lead = Lead::FREE;
-                Step { entry, charge, lead }.prefetch(&self.counters, now);
+                let scope = LeaseScope::FREE;
+                WindowCheck { entry, charge, scope }.prefetch(&self.counters, now);
             }
         }
     }
@@ -46,7 +46,7 @@ impl Limiter {
     #[must_use]
     pub fn check(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let mut decision = Decision::default();
-        self.decide::<false>(charges, Lead::FREE, now, &mut decision);
+        self.decide::<false>(charges, LeaseScope::FREE, now, &mut decision);
         decision
     }
 
@@ -54,9 +54,9 @@ impl Limiter {
     /// rows in [`Decision::short`], it is not final, and an [`Admission`](crate::decide::Admission) continues it. That is
     /// always so for rules with more than windows.
     #[must_use]
-    pub fn check_with(&self, charges: &[Charge], lead: Lead, now: UnixMillis) -> Decision {
+    pub fn check_with(&self, charges: &[Charge], scope: LeaseScope, now: UnixMillis) -> Decision {
         let mut decision = Decision::default();
-        self.decide::<true>(charges, lead, now, &mut decision);
+        self.decide::<true>(charges, scope, now, &mut decision);
         decision
     }
 
@@ -65,7 +65,7 @@ impl Limiter {
     fn decide<const CAN_WAIT: bool>(
         &self,
         charges: &[Charge],
-        lead: Lead,
+        scope: LeaseScope,
         now: UnixMillis,
         decision: &mut Decision,
     ) {
@@ -73,9 +73,9 @@ impl Limiter {
         if let [charge] = charges
             && let Some(entry) = table.single_window(charge.rule)
         {
-            self.check_one(&table, (entry, charge), lead, now, decision);
-        } else if charges.iter().all(|charge| table.gate(charge.rule).is_none()) {
-            *decision = self.check_all(&table, charges, lead, now);
+            self.check_one(&table, (entry, charge), scope, now, decision);
+        } else if charges.iter().all(|charge| table.extra_limits(charge.rule).is_none()) {
+            *decision = self.check_all(&table, charges, scope, now);
         } else if CAN_WAIT {
             *decision = Decision::undecided();
         } else {
@@ -89,50 +89,50 @@ impl Limiter {
         &self,
         table: &RuleTable,
         (entry, charge): (&WindowEntry, &Charge),
-        lead: Lead,
+        scope: LeaseScope,
         now: UnixMillis,
         decision: &mut Decision,
     ) {
-        let step = Step { entry, charge, lead };
+        let check = WindowCheck { entry, charge, scope };
         let mut backoff = Backoff::default();
         for _ in 0..CONTENTION_ROUNDS_MAX {
-            let state = match step.offer(&self.counters, Taking::Count, now) {
-                Answer::Contended => {
+            let state = match check.try_take(&self.counters, CountMode::Count, now) {
+                CheckResult::Contended => {
                     backoff.wait();
                     continue;
                 }
-                Answer::Taken {
+                CheckResult::Taken {
                     slot,
                     counts,
                     window,
-                    terms,
+                    quota,
                     created,
                 } => {
-                    step.note_hit(&self.counters, slot, window, now);
-                    decision.due = self.counted(table, &step, terms, slot, counts);
-                    decision.created = created || is_first(counts, charge);
-                    step.state(window, terms.limit, terms.remaining(counts), now)
+                    check.record_hit(&self.counters, slot, window, now);
+                    decision.due = self.mark_counted(table, &check, quota, slot, counts);
+                    decision.created = created || is_first_local_hit(counts, charge);
+                    check.state(window, quota.limit, quota.remaining(counts), now)
                 }
-                Answer::Uncounted { window, terms } => step.uncounted(window, terms, now),
-                Answer::Refused {
+                CheckResult::Uncounted { window, quota } => check.uncounted_state(window, quota, now),
+                CheckResult::Rejected {
                     window,
-                    terms,
+                    quota,
                     created,
-                    is_reached: true,
-                } if !entry.adjusts => {
+                    is_limit_reached: true,
+                } if !entry.is_adjusted => {
                     decision.outcome = Outcome::Denied { window: 0 };
                     decision.created = created;
-                    step.state(window, terms.limit, 0, now)
+                    check.state(window, quota.limit, 0, now)
                 }
-                Answer::Refused { created, .. } => {
-                    *decision = denial(&[step], &self.counters, Stop::Full(0), created, now);
+                CheckResult::Rejected { created, .. } => {
+                    *decision = build_denial(&[check], &self.counters, ReserveFailure::Full(0), created, now);
                     return;
                 }
             };
             decision.windows.push(state);
             return;
         }
-        *decision = denial(&[step], &self.counters, Stop::Contended(0), false, now);
+        *decision = build_denial(&[check], &self.counters, ReserveFailure::Contended(0), false, now);
     }
 
     /// Reserves in every window; then counts in all, or gives back and denies.
@@ -141,64 +141,64 @@ impl Limiter {
         &self,
         table: &RuleTable,
         charges: &[Charge],
-        lead: Lead,
+        scope: LeaseScope,
         now: UnixMillis,
     ) -> Decision {
         if let Some(state) = table.operator_ban(&self.counters, charges, now) {
             return Decision::denied_by(state, DenialReason::DenyList);
         }
-        let steps = table.steps(charges, lead);
-        steps.iter().for_each(|step| step.prefetch(&self.counters, now));
+        let checks = table.window_checks(charges, scope);
+        checks.iter().for_each(|check| check.prefetch(&self.counters, now));
         let mut backoff = Backoff::default();
         let mut created_any = false;
-        let mut stop = Stop::Contended(0);
+        let mut stop = ReserveFailure::Contended(0);
         for _ in 0..CONTENTION_ROUNDS_MAX {
-            match self.reserve(&steps, now, &mut created_any) {
-                Ok(held) => return self.commit(table, &steps, &held, created_any, now),
-                Err(full @ Stop::Full(_)) => return denial(&steps, &self.counters, full, created_any, now),
-                Err(contended @ Stop::Contended(_)) => {
+            match self.reserve(&checks, now, &mut created_any) {
+                Ok(held) => return self.commit(table, &checks, &held, created_any, now),
+                Err(full @ ReserveFailure::Full(_)) => return build_denial(&checks, &self.counters, full, created_any, now),
+                Err(contended @ ReserveFailure::Contended(_)) => {
                     stop = contended;
                     backoff.wait();
                 }
             }
         }
-        denial(&steps, &self.counters, stop, created_any, now)
+        build_denial(&checks, &self.counters, stop, created_any, now)
     }
 
     /// Reserves the hits of all `steps`, or of none.
-    fn reserve(&self, steps: &[Step<'_>], now: UnixMillis, created_any: &mut bool) -> Result<Held, Stop> {
-        let mut held = Held::new();
-        for (at, step) in steps.iter().enumerate() {
-            let stop = match step.offer(&self.counters, Taking::Reserve, now) {
-                Answer::Taken {
+    fn reserve(&self, checks: &[WindowCheck<'_>], now: UnixMillis, created_any: &mut bool) -> Result<ReservedHits, ReserveFailure> {
+        let mut held = ReservedHits::new();
+        for (at, check) in checks.iter().enumerate() {
+            let stop = match check.try_take(&self.counters, CountMode::Reserve, now) {
+                CheckResult::Taken {
                     slot,
                     window,
-                    terms,
+                    quota,
                     created,
                     ..
                 } => {
                     *created_any |= created;
                     let slot = Some(slot);
-                    held.push(Hold { slot, window, terms });
+                    held.push(ReservedSlot { slot, window, quota });
                     continue;
                 }
-                Answer::Uncounted { window, terms } => {
-                    held.push(Hold {
+                CheckResult::Uncounted { window, quota } => {
+                    held.push(ReservedSlot {
                         slot: None,
                         window,
-                        terms,
+                        quota,
                     });
                     continue;
                 }
-                Answer::Refused { created, .. } => {
+                CheckResult::Rejected { created, .. } => {
                     *created_any |= created;
-                    Stop::Full(at)
+                    ReserveFailure::Full(at)
                 }
-                Answer::Contended => Stop::Contended(at),
+                CheckResult::Contended => ReserveFailure::Contended(at),
             };
-            for (hold, step) in held.iter().zip(steps) {
+            for (hold, check) in held.iter().zip(checks) {
                 if let Some(slot) = hold.slot {
-                    self.counters.release(slot, step.charge.hits);
+                    self.counters.release(slot, check.charge.hits);
                 }
             }
             return Err(stop);
@@ -209,28 +209,28 @@ impl Limiter {
     fn commit(
         &self,
         table: &RuleTable,
-        steps: &[Step<'_>],
-        held: &Held,
+        checks: &[WindowCheck<'_>],
+        held: &ReservedHits,
         mut created: bool,
         now: UnixMillis,
     ) -> Decision {
-        let mut due = Due::No;
-        let windows = held.iter().zip(steps).map(|(hold, step)| {
-            let Hold { slot, window, terms } = *hold;
+        let mut action = SyncAction::No;
+        let windows = held.iter().zip(checks).map(|(hold, check)| {
+            let ReservedSlot { slot, window, quota } = *hold;
             let Some(slot) = slot else {
-                return step.uncounted(window, terms, now);
+                return check.uncounted_state(window, quota, now);
             };
-            let counts = terms.seen(self.counters.commit(slot, step.charge.hits));
-            step.note_hit(&self.counters, slot, window, now);
-            due = due.max(self.counted(table, step, terms, slot, counts));
-            created |= is_first(counts, step.charge);
-            step.state(window, terms.limit, terms.remaining(counts), now)
+            let counts = quota.effective_counts(self.counters.commit(slot, check.charge.hits));
+            check.record_hit(&self.counters, slot, window, now);
+            action = action.max(self.mark_counted(table, check, quota, slot, counts));
+            created |= is_first_local_hit(counts, check.charge);
+            check.state(window, quota.limit, quota.remaining(counts), now)
         });
         let windows = windows.collect();
         Decision {
             outcome: Outcome::Admitted,
             windows,
-            due,
+            due: action,
             created,
             ..Decision::default()
         }
@@ -238,62 +238,62 @@ impl Limiter {
 
     /// Hands a row that was counted in by `terms` to replication.
     #[inline(always)]
-    pub(super) fn counted(
+    pub(super) fn mark_counted(
         &self,
         table: &RuleTable,
-        step: &Step<'_>,
-        terms: Terms,
+        check: &WindowCheck<'_>,
+        quota: Quota,
         slot: u32,
         counts: Counts,
-    ) -> Due {
-        if terms.mode == SyncMode::Local {
+    ) -> SyncAction {
+        if quota.mode == SyncMode::Local {
             // The mode may have changed meanwhile, or stand in for bounded.
             if self.counters.audits_local()
-                || step.entry.schedule.reported.is_some()
+                || check.entry.schedule.report_period.is_some()
                 || self.generation.load(SeqCst) != table.generation
-                || step.entry.failing.without_share.fallback().is_some()
+                || check.entry.on_failure.without_share.fallback().is_some()
             {
                 self.counters.mark_changed(slot);
             }
-            return Due::No;
+            return SyncAction::No;
         }
         self.counters.mark_changed(slot);
-        let nodes = step.lead.of();
-        if terms.mode != SyncMode::Gossip
+        let nodes = check.scope.nodes();
+        if quota.mode != SyncMode::Gossip
             || nodes == 0
-            || counts.is_far_from_limit(counts.own, terms.room, nodes)
+            || counts.is_far_from_limit(counts.own, quota.count_max, nodes)
         {
-            return self.due(step, terms, counts);
+            return self.sync_action(check, quota, counts);
         }
-        let ceiling = counts.ceiling(terms.room, nodes);
-        match self.due(step, terms, counts) {
-            Due::No if size::is_low(counts.own, ceiling, counts.total(), terms.room, nodes) => Due::Wake,
-            due => due,
+        let ceiling = counts.ceiling(quota.count_max, nodes);
+        match self.sync_action(check, quota, counts) {
+            SyncAction::No if size::needs_renewal(counts.own, ceiling, counts.total(), quota.count_max, nodes) => SyncAction::Wake,
+            action => action,
         }
     }
 
     /// What replication has to do with a row that was counted in by `terms`, and stands at `counts` now.
     #[inline]
-    pub(super) fn due(&self, step: &Step<'_>, terms: Terms, counts: Counts) -> Due {
-        if terms.mode == SyncMode::Local {
-            return Due::No;
+    pub(super) fn sync_action(&self, check: &WindowCheck<'_>, quota: Quota, counts: Counts) -> SyncAction {
+        if quota.mode == SyncMode::Local {
+            return SyncAction::No;
         }
         let unsent = counts.own.saturating_sub(counts.published);
-        if terms.mode == SyncMode::Bounded {
-            let is_due = self.significance.is_due(unsent, counts.rights(), 1);
-            return if is_due { Due::Wake } else { Due::No };
+        if quota.mode == SyncMode::Bounded {
+            let is_urgent = self.significance.is_due(unsent, counts.tokens(), 1);
+            return if is_urgent { SyncAction::Wake } else { SyncAction::No };
         }
-        let change = Change {
+        let change = RowChange {
             unsent,
-            own: Some(counts.own),
-            used: terms.limit.saturating_sub(terms.remaining(counts)),
-            limit: terms.limit,
+            local_count: Some(counts.own),
+            used: quota.limit.saturating_sub(quota.remaining(counts)),
+            limit: quota.limit,
             replicas: self.replicas.load(Relaxed),
         };
         match change.urgency(self.significance) {
-            Urgency::Due => Due::Await,
-            Urgency::Batchable if step.lead.is_free() || !self.counters.is_batching() => Due::Await,
-            _ => Due::No,
+            PushUrgency::Now => SyncAction::Await,
+            PushUrgency::Batchable if check.scope.is_free() || !self.counters.is_batching() => SyncAction::Await,
+            _ => SyncAction::No,
         }
     }
 
@@ -303,8 +303,8 @@ impl Limiter {
     pub fn peek(&self, charges: &[Charge], now: UnixMillis) -> Decision {
         let table = self.table.load();
         let mut decision = self.peek_windows(&table, charges, now);
-        if table.has_operator_bans() || charges.iter().any(|charge| table.gate(charge.rule).is_some()) {
-            self.peek_gates(&table, charges, &mut decision, now);
+        if table.has_operator_bans() || charges.iter().any(|charge| table.extra_limits(charge.rule).is_some()) {
+            self.peek_extra_limits(&table, charges, &mut decision, now);
         }
         decision
     }
@@ -314,8 +314,8 @@ impl Limiter {
         let (mut longest, mut outcome, mut reason) = (None, Outcome::Admitted, DenialReason::default());
         for charge in charges {
             for entry in table.windows(charge.rule) {
-                let lead = Lead::FREE;
-                let (state, denial) = glance(&Step { entry, charge, lead }, &self.counters, now);
+                let scope = LeaseScope::FREE;
+                let (state, denial) = peek_window(&WindowCheck { entry, charge, scope }, &self.counters, now);
                 let wait = Some((state.reset_seconds, state.window.end));
                 if let Some(denial) = denial.filter(|_| wait > longest) {
                     (longest, outcome, reason) = (
@@ -339,6 +339,6 @@ impl Limiter {
 }
 
 /// Whether the row holds no other hits of this node: peers may have made it, and do not know the name.
-fn is_first(counts: Counts, charge: &Charge) -> bool {
+fn is_first_local_hit(counts: Counts, charge: &Charge) -> bool {
     counts.own == u64::from(charge.hits.get())
 }

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, MutexGuard, PoisonError};
 
-use weir_rules::{Overflow, Period, Rule, SyncMode, UnixMillis, Windows, WithoutShare};
+use weir_rules::{OverflowPolicy, Period, Rule, SyncMode, UnixMillis, Windows, NoSharePolicy};
 
 use super::Limiter;
-use crate::decide::fail_policy::Failing;
+use crate::decide::fail_policy::FailureModes;
 use crate::decide::headers::HeaderNames;
 use crate::decide::rules::active::Rules;
-use crate::decide::rules::amendment::{Amended, Amendment};
+use crate::decide::rules::amendment::{RuleInputs, Amendment};
 use crate::decide::rules::compiled::RuleTable;
 
 impl Limiter {
@@ -29,21 +29,21 @@ impl Limiter {
     /// The rule `name` as it is configured, whatever was changed of it since.
     #[must_use]
     pub fn configured_rule(&self, name: &str) -> Option<Rule> {
-        self.amended().configured_rule(name).cloned()
+        self.lock_source().configured_rule(name).cloned()
     }
 
     /// The windows that rules have been given live, by the names of the rules.
     #[must_use]
     pub fn live_windows(&self) -> Vec<(String, Windows)> {
-        self.amended().live_windows()
+        self.lock_source().live_windows()
     }
 
     /// Puts other rules in force: at once, but where the old or the new mode of a window is bounded, as
     /// [`Limiter::set_mode`] has it. What [`Limiter::amend`] says of them goes on to hold. Counts stay with the rules
     /// that keep their name, what they count by and their periods. The caller then wakes replication.
     pub fn set_rules(&self, rules: Vec<Rule>, from: UnixMillis) {
-        self.change(|amended, table| {
-            let (rules, starts) = amended.configure(rules, from);
+        self.update_table(|source, table| {
+            let (rules, starts) = source.configure(rules, from);
             table.with_rules(rules, &starts, Arc::clone(&table.client_rules))
         });
     }
@@ -51,8 +51,8 @@ impl Limiter {
     /// Changes rules by name, in place of all that was changed before: at once, but where bounded mode is involved.
     /// A name without a rule waits for one. The caller then wakes replication.
     pub fn amend(&self, amendments: BTreeMap<String, Amendment>) {
-        self.change(|amended, table| {
-            let (rules, starts) = amended.amend(amendments);
+        self.update_table(|source, table| {
+            let (rules, starts) = source.amend(amendments);
             table.with_rules(rules, &starts, Arc::clone(&table.client_rules))
         });
     }
@@ -68,7 +68,7 @@ impl Limiter {
     /// too: what was admitted in them stays, and a bounded one has no rights but by shares and grants. The caller
     /// then wakes replication, which finds every row in [`crate::counters::Counters::take_changed`].
     pub fn set_mode(&self, mode: SyncMode, from: UnixMillis) {
-        self.change(|_, table| table.with_mode(mode, from));
+        self.update_table(|_, table| table.with_mode(mode, from));
     }
 
     /// The periods of which a window that has not ended by `now`, or one that is to come, is in bounded mode:
@@ -80,44 +80,44 @@ impl Limiter {
 
     /// Says what becomes of a request under a bounded rule that finds no room to count in, where the rule does not: it
     /// is denied, until this is called.
-    pub fn set_overflow(&self, overflow: Overflow) {
-        self.set_failing(|failing| Failing { overflow, ..failing });
+    pub fn set_overflow(&self, overflow: OverflowPolicy) {
+        self.set_failure_modes(|modes| FailureModes { overflow, ..modes });
     }
 
     /// Says what becomes of a request under a bounded rule while this replica has taken no share of its window, where
     /// the rule does not: it is denied unless peers grant rights, until this is called.
-    pub fn set_without_share(&self, without_share: WithoutShare) {
-        self.set_failing(|failing| Failing {
+    pub fn set_without_share(&self, without_share: NoSharePolicy) {
+        self.set_failure_modes(|modes| FailureModes {
             without_share,
-            ..failing
+            ..modes
         });
     }
 
-    fn set_failing(&self, next: impl Fn(Failing) -> Failing) {
+    fn set_failure_modes(&self, next: impl Fn(FailureModes) -> FailureModes) {
         // Reloads say the same again and again, and a change costs a walk over all rows.
-        let known = self.table.load().failing;
+        let known = self.table.load().on_failure;
         if next(known) != known {
-            self.change(|_, table| table.with_failing(next(table.failing)));
+            self.update_table(|_, table| table.with_failure_modes(next(table.on_failure)));
         }
     }
 
-    pub(crate) fn change(&self, next: impl FnOnce(&mut Amended, &RuleTable) -> RuleTable) {
-        let mut amended = self.amended();
-        let table = next(&mut amended, &self.table.load());
+    pub(crate) fn update_table(&self, next: impl FnOnce(&mut RuleInputs, &RuleTable) -> RuleTable) {
+        let mut source = self.lock_source();
+        let table = next(&mut source, &self.table.load());
         let invalidates_leases = table.invalidates_leases(&self.table.load());
-        let shapes: HashMap<_, _> = table.gates().flat_map(|(_, gate)| gate.shapes()).collect();
+        let shapes: HashMap<_, _> = table.all_extra_limits().flat_map(|(_, extra)| extra.pool_limits()).collect();
         self.counters.set_schedules(table.schedules());
         self.counters.client_store().configure(table.families());
-        let (pools, now) = (self.counters.pools(), self.counters.last_told());
+        let (pools, now) = (self.counters.pools(), self.counters.last_time());
         let previous = self.table.load_full();
-        let previous: HashMap<_, _> = previous.gates().map(|(_, gate)| (gate.turn_id(), gate)).collect();
-        for (_, gate) in table.gates() {
-            let previous = previous.get(&gate.turn_id()).and_then(|gate| gate.definition());
-            if let Some((bucket, previous)) = gate.definition().zip(previous) {
+        let previous: HashMap<_, _> = previous.all_extra_limits().map(|(_, extra)| (extra.queue_id(), extra)).collect();
+        for (_, extra) in table.all_extra_limits() {
+            let previous = previous.get(&extra.queue_id()).and_then(|extra| extra.bucket_definition());
+            if let Some((bucket, previous)) = extra.bucket_definition().zip(previous) {
                 bucket.inherit_levels(previous, &self.counters, now);
             }
         }
-        pools.set_buckets(table.gates().filter_map(|(_, gate)| gate.definition()));
+        pools.set_buckets(table.all_extra_limits().filter_map(|(_, extra)| extra.bucket_definition()));
         self.generation.store(table.generation, SeqCst);
         self.table.store(Arc::new(table));
         // A decision under the former table may count a row as local after this walk passed it. It reads
@@ -129,8 +129,8 @@ impl Limiter {
         }
     }
 
-    fn amended(&self) -> MutexGuard<'_, Amended> {
+    fn lock_source(&self) -> MutexGuard<'_, RuleInputs> {
         // A panic in a change leaves the former table in force.
-        self.amended.lock().unwrap_or_else(PoisonError::into_inner)
+        self.source.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -19,14 +19,14 @@ use std::sync::{Arc, Mutex};
 
 use arc_swap::{ArcSwap, Guard};
 use smallvec::SmallVec;
-use weir_rules::{Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
+use weir_rules::{Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
 
 use super::decision::{Charge, WindowState};
 use super::resets::ResetError;
 use super::rules::active::Rules;
-use super::rules::amendment::Amended;
+use super::rules::amendment::RuleInputs;
 use super::rules::compiled::RuleTable;
-use super::rules::non_window::Gate;
+use super::rules::non_window::ExtraLimits;
 use super::rules::window::WindowEntry;
 use crate::clients::{DeniedKeys, KeyNames};
 use crate::counters::Counters;
@@ -41,9 +41,9 @@ pub struct Limiter {
     /// The generation of `table`, raised before rows are marked for replication.
     generation: AtomicU64,
     /// What the rules in force are made of. Held while those or the mode change; never by a decision.
-    amended: Mutex<Amended>,
+    source: Mutex<RuleInputs>,
     counters: Arc<Counters>,
-    significance: Significance,
+    significance: SendThresholds,
     replicas: AtomicU32,
     names: KeyNames,
     denied_keys: DeniedKeys,
@@ -58,18 +58,18 @@ impl Limiter {
     /// A limiter with `rules` under the cluster-wide `mode`, holding at most `max_keys` rows (at least
     /// 64, at most 2^30).
     #[must_use]
-    pub fn new(rules: Vec<Rule>, mode: SyncMode, significance: Significance, max_keys: u32) -> Self {
-        let amended = Amended::new(rules.clone());
+    pub fn new(rules: Vec<Rule>, mode: SyncMode, significance: SendThresholds, max_keys: u32) -> Self {
+        let source = RuleInputs::new(rules.clone());
         let table = RuleTable::new(Rules::new(rules), mode);
         let counters = Arc::new(Counters::new(max_keys));
         counters.set_schedules(table.schedules());
         counters.client_store().configure(table.families());
-        let buckets = table.gates().filter_map(|(_, gate)| gate.definition());
+        let buckets = table.all_extra_limits().filter_map(|(_, extra)| extra.bucket_definition());
         counters.pools().set_buckets(buckets);
         Self {
             table: ArcSwap::from_pointee(table),
             generation: AtomicU64::new(0),
-            amended: Mutex::new(amended),
+            source: Mutex::new(source),
             counters,
             significance,
             replicas: AtomicU32::new(1),
@@ -102,7 +102,7 @@ impl Limiter {
             entry.schedule.at(window.start).mode == SyncMode::Gossip
         };
         charges.into_iter().any(|charge| {
-            let mut pools = table.gate(charge.rule).into_iter().flat_map(Gate::shapes);
+            let mut pools = table.extra_limits(charge.rule).into_iter().flat_map(ExtraLimits::pool_limits);
             table.windows(charge.rule).iter().any(is_gossip)
                 || pools.any(|(_, limit)| limit.mode == SyncMode::Gossip)
         })
@@ -112,7 +112,7 @@ impl Limiter {
         self.table.load()
     }
 
-    /// Tells how many replicas share the limits (at least 1): the divisor of [`Significance`].
+    /// Tells how many replicas share the limits (at least 1): the divisor of [`SendThresholds`].
     pub fn set_replicas(&self, replicas: u32) {
         self.replicas.store(replicas.max(1), Relaxed);
     }
@@ -124,30 +124,30 @@ impl Limiter {
     /// [`ResetError`]; nothing changed.
     pub fn reset(
         &self,
-        place: usize,
+        index: usize,
         key: KeyHash,
         now: UnixMillis,
     ) -> Result<SmallVec<[WindowState; 4]>, ResetError> {
         let table = self.table.load();
         let mut rows: SmallVec<[RowKey; 4]> = SmallVec::new();
-        for entry in table.windows(place) {
+        for entry in table.windows(index) {
             let window = entry.period.window_at(now);
             if entry.schedule.at(window.start).mode == SyncMode::Bounded {
                 return Err(ResetError::Bounded(entry.period));
             }
             rows.push(entry.id.resets_of(key, window));
         }
-        let gate = table.gate(place);
-        if rows.is_empty() && gate.is_none() {
+        let extra = table.extra_limits(index);
+        if rows.is_empty() && extra.is_none() {
             return Err(ResetError::NoRule);
         }
-        let reset = self.counters.count_resets(&rows, now);
+        let reset = self.counters.record_resets(&rows, now);
         reset.map_err(|_| ResetError::TooMany(self.counters.live_resets()))?;
-        if let Some(gate) = gate {
-            self.reset_gate(gate, key, now);
+        if let Some(extra) = extra {
+            self.reset_extra_limits(extra, key, now);
         }
         let charge = Charge {
-            rule: place,
+            rule: index,
             key,
             hits: Hits::ONE,
         };
@@ -179,7 +179,7 @@ impl Limiter {
         let sizes = table
             .rules
             .iter()
-            .map(|(place, rule)| (table.windows(place).iter().map(rows).sum::<u32>(), &rule.name));
+            .map(|(index, rule)| (table.windows(index).iter().map(rows).sum::<u32>(), &rule.name));
         let (rows, name) = sizes.max()?;
         (rows >= self.counters.capacity() / 10).then(|| name.clone())
     }

@@ -5,14 +5,14 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use http::{HeaderMap, Method};
 use smallvec::SmallVec;
-use weir_rules::{Companion, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, Hits, KeyHash, RowKey, Rule, SyncMode, UnixMillis};
 
 use super::Limiter;
-use crate::decide::decision::{Charge, Decision, Due, Outcome, WindowState};
+use crate::decide::decision::{Charge, Decision, SyncAction, Outcome, WindowState};
 use crate::decide::reservation::Reservation;
-use crate::decide::window_check::Step;
-use crate::gossip::push::urgency::{Change, Urgency};
-use crate::lease::window::participants::Lead;
+use crate::decide::window_check::WindowCheck;
+use crate::gossip::push::urgency::{RowChange, PushUrgency};
+use crate::lease::window::participants::LeaseScope;
 use crate::table::storage::slot::Counts;
 
 /// A change of the usage of a key.
@@ -35,7 +35,7 @@ pub struct KeyUsage {
     /// The hits in each, which can exceed its limit.
     pub used: SmallVec<[u64; 4]>,
     /// As in [`Decision`].
-    pub due: Due,
+    pub due: SyncAction,
     /// As in [`Decision`].
     pub created: bool,
 }
@@ -43,19 +43,19 @@ pub struct KeyUsage {
 impl Limiter {
     /// Changes the usage of `key` in every window of the rule at `place`.
     #[must_use]
-    pub fn adjust(&self, place: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
+    pub fn adjust(&self, index: usize, key: KeyHash, change: Adjustment, now: UnixMillis) -> KeyUsage {
         let (table, counters) = (self.table.load(), &*self.counters);
         let charge = &Charge {
-            rule: place,
+            rule: index,
             key,
             hits: Hits::ONE,
         };
         let mut usage = KeyUsage::default();
-        for entry in table.windows(place) {
-            let (lead, window) = (Lead::FREE, entry.period.window_at(now));
-            let step = Step { entry, charge, lead };
+        for entry in table.windows(index) {
+            let (scope, window) = (LeaseScope::FREE, entry.period.window_at(now));
+            let check = WindowCheck { entry, charge, scope };
             let (row, mode) = (
-                step.row_key(counters, window),
+                check.row_key(counters, window),
                 entry.schedule.at(window.start).mode,
             );
             let changed = match change {
@@ -63,27 +63,27 @@ impl Limiter {
                 Adjustment::Count(hits) => {
                     usage.created |= counters.counts_of(&row).own == 0;
                     let added = counters.add(&row, hits, now);
-                    added.inspect(|added| step.note_hit(counters, added.slot, window, now));
+                    added.inspect(|added| check.record_hit(counters, added.slot, window, now));
                     Some(row)
                 }
-                Adjustment::Refund(_) if mode == SyncMode::Bounded || !entry.refunds => None,
+                Adjustment::Refund(_) if mode == SyncMode::Bounded || !entry.has_refunds => None,
                 Adjustment::Refund(hits) => {
                     let refunded = counters.refunded(&row);
                     let hits = hits.min(counters.counts_of(&row).total_in(mode).saturating_sub(refunded));
-                    let refunds = row.companion(Companion::Refunds);
+                    let refunds = row.companion(CompanionKind::Refunds);
                     (hits > 0 && counters.add(&refunds, hits, now).is_some()).then_some(refunds)
                 }
             };
-            let terms = step.terms(counters, window, None, now);
+            let quota = check.quota(counters, window, None, now);
             let total = counters.counts_of(&row).total_in(mode);
-            let used = total.saturating_add(terms.limit).saturating_sub(terms.room);
+            let used = total.saturating_add(quota.limit).saturating_sub(quota.count_max);
             if let Some(changed) = changed {
-                usage.due = usage.due.max(self.due_for(&changed, mode, (used, terms.limit)));
+                usage.due = usage.due.max(self.sync_action_for(&changed, mode, (used, quota.limit)));
             }
-            let remaining = terms.limit.saturating_sub(used);
+            let remaining = quota.limit.saturating_sub(used);
             usage
                 .windows
-                .push(step.state(window, terms.limit, remaining, now));
+                .push(check.state(window, quota.limit, remaining, now));
             usage.used.push(used);
         }
         usage
@@ -92,40 +92,40 @@ impl Limiter {
     /// Returns whether `hits` exceed a window of the rule at `place` on top of the counted hits of `key`. Unlike a decision,
     /// this ignores hits that an arbiter has granted to other nodes, which may not have spent them yet.
     #[must_use]
-    pub fn exceeds_counted(&self, place: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
+    pub fn exceeds_counted(&self, index: usize, key: KeyHash, hits: u64, now: UnixMillis) -> bool {
         let counters = &*self.counters;
         let charge = &Charge {
-            rule: place,
+            rule: index,
             key,
             hits: Hits::ONE,
         };
-        self.table.load().windows(place).iter().any(|entry| {
-            let (lead, window) = (Lead::FREE, entry.period.window_at(now));
-            let step = Step { entry, charge, lead };
-            let terms = step.terms(counters, window, None, now);
-            let counts = counters.counts_of(&step.row_key(counters, window));
-            let counted = Counts { lease: 0, ..counts }.total_in(terms.mode);
-            counted.saturating_add(hits) > terms.room
+        self.table.load().windows(index).iter().any(|entry| {
+            let (scope, window) = (LeaseScope::FREE, entry.period.window_at(now));
+            let check = WindowCheck { entry, charge, scope };
+            let quota = check.quota(counters, window, None, now);
+            let counts = counters.counts_of(&check.row_key(counters, window));
+            let counted = Counts { lease: 0, ..counts }.total_in(quota.mode);
+            counted.saturating_add(hits) > quota.count_max
         })
     }
 
     /// Replaces the limit of `key` in the current windows of the rule at `place`, or restores it with `None`. Applies to
     /// rules that count by descriptor, outside of bounded mode.
-    pub fn state_limit(&self, place: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
+    pub fn state_limit(&self, index: usize, key: KeyHash, limit: Option<u64>, now: UnixMillis) {
         if limit.is_none() && !self.counters.has_stated_limits(now) {
             return;
         }
         let charge = Charge {
-            rule: place,
+            rule: index,
             key,
             hits: Hits::ONE,
         };
         for entry in self
             .table
             .load()
-            .windows(place)
+            .windows(index)
             .iter()
-            .filter(|entry| entry.refunds)
+            .filter(|entry| entry.has_refunds)
         {
             let row = self.row_of(entry, &charge, now);
             if entry.schedule.at(row.window.start).mode != SyncMode::Bounded {
@@ -135,30 +135,30 @@ impl Limiter {
     }
 
     /// Returns how soon peers must hear of `row`, the count or the refunds of a key that has `used` so much of its `limit`.
-    fn due_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> Due {
+    fn sync_action_for(&self, row: &RowKey, mode: SyncMode, (used, limit): (u64, u64)) -> SyncAction {
         let counts = self.counters.counts_of(row);
         let unsent = counts.own.saturating_sub(counts.published);
         let replicas = self.replicas.load(Relaxed);
         let change = if row.rule.is_companion() {
-            Change::of_refunds(unsent, used, limit, replicas)
+            RowChange::from_refunds(unsent, used, limit, replicas)
         } else {
             let own = Some(counts.own);
-            Change {
+            RowChange {
                 unsent,
-                own,
+                local_count: own,
                 used,
                 limit,
                 replicas,
             }
         };
-        let is_due = matches!(
+        let is_urgent = matches!(
             change.urgency(self.significance),
-            Urgency::Due | Urgency::Batchable
+            PushUrgency::Now | PushUrgency::Batchable
         );
-        if is_due && mode == SyncMode::Gossip {
-            Due::Await
+        if is_urgent && mode == SyncMode::Gossip {
+            SyncAction::Await
         } else {
-            Due::No
+            SyncAction::No
         }
     }
 
@@ -180,21 +180,21 @@ impl Limiter {
         if decision.outcome != Outcome::Admitted {
             return reservation;
         }
-        for (at, state) in decision.windows.iter().enumerate() {
+        for (state_index, state) in decision.windows.iter().enumerate() {
             let Some(charge) = charges.iter().find(|charge| charge.rule == state.rule) else {
                 continue;
             };
             if state.is_window() {
                 let mut entries = table.windows(charge.rule).iter();
                 if let Some(entry) = entries.find(|entry| entry.period == state.period) {
-                    let lead = Lead::FREE;
-                    reservation.add_window(at, &Step { entry, charge, lead }, state);
+                    let scope = LeaseScope::FREE;
+                    reservation.add_window(state_index, &WindowCheck { entry, charge, scope }, state);
                 }
             } else if state.is_bucket()
-                && let Some(gate) = table.gate(charge.rule)
-                && let Some(bucket) = gate.bucket_of(&self.counters, charge.key, now)
+                && let Some(extra) = table.extra_limits(charge.rule)
+                && let Some(bucket) = extra.bucket_of(&self.counters, charge.key, now)
             {
-                reservation.add_bucket(at, charge, bucket.of(charge.key));
+                reservation.add_bucket(state_index, charge, bucket.for_key(charge.key));
             }
         }
         reservation
@@ -232,15 +232,15 @@ impl Limiter {
         if rule.options.hits.request_header.is_none() && rule.options.hits.by_method.is_empty() {
             return rule.hits_on_route(route, method, headers);
         }
-        let (table, counters, lead) = (self.table.load(), &*self.counters, Lead::FREE);
+        let (table, counters, scope) = (self.table.load(), &*self.counters, LeaseScope::FREE);
         let windows = table.windows(charge.rule).iter().map(|entry| {
-            Step { entry, charge, lead }
-                .terms(counters, entry.period.window_at(now), None, now)
+            WindowCheck { entry, charge, scope }
+                .quota(counters, entry.period.window_at(now), None, now)
                 .limit
         });
         let bucket = table
-            .gate(charge.rule)
-            .and_then(|gate| gate.bucket_of(counters, charge.key, now));
+            .extra_limits(charge.rule)
+            .and_then(|extra| extra.bucket_of(counters, charge.key, now));
         let smallest = windows.chain(bucket.map(|bucket| bucket.shape.capacity)).min();
         rule.hits_within(smallest, route, method, headers)
     }
@@ -253,20 +253,20 @@ impl Limiter {
         reservation: Reservation,
         windows: &mut [WindowState],
         cost: impl Fn(usize, Hits) -> u64,
-    ) -> Due {
-        let mut due = Due::No;
+    ) -> SyncAction {
+        let mut action = SyncAction::No;
         let wakes = reservation.settle(cost, |settled| {
-            if let Some(state) = windows.get_mut(settled.at) {
+            if let Some(state) = windows.get_mut(settled.state_index) {
                 state.remaining = if state.is_window() {
                     state.limit.saturating_sub(settled.used)
                 } else {
                     (state.remaining + settled.held).saturating_sub(settled.cost)
                 };
             }
-            for row in &settled.changed {
-                due = due.max(self.due_for(row, settled.mode, (settled.used, settled.limit)));
+            for row in &settled.changed_rows {
+                action = action.max(self.sync_action_for(row, settled.mode, (settled.used, settled.limit)));
             }
         });
-        if wakes { due.max(Due::Wake) } else { due }
+        if wakes { action.max(SyncAction::Wake) } else { action }
     }
 }

@@ -6,30 +6,30 @@ use weir_rules::UnixMillis;
 
 use super::Limiter;
 use crate::decide::decision::{Charge, Decision};
-use crate::decide::denial::{denial, fits_at};
+use crate::decide::denial::{build_denial, fits_at};
 use crate::decide::rules::compiled::RuleTable;
-use crate::decide::waiting::WaitingRoom;
-use crate::decide::window_check::{Step, Stop};
-use crate::lease::window::participants::Lead;
+use crate::decide::waiting::WaitQueues;
+use crate::decide::window_check::{WindowCheck, ReserveFailure};
+use crate::lease::window::participants::LeaseScope;
 use crate::table::RowRef;
-use crate::table::tokens::Short;
+use crate::table::tokens::Shortfall;
 
 impl Limiter {
     /// Returns whether the rows of [`Decision::short`] lack only leases, and no tokens of bounded mode.
     #[must_use]
-    pub fn awaits_confirmation(&self, short: &[Short]) -> bool {
-        let is_bounded = |short: &Short| self.counters.view(short.row).is_some_and(|view| view.bounded);
-        !short.is_empty() && !short.iter().any(is_bounded)
+    pub fn awaits_confirmation(&self, shortfall: &[Shortfall]) -> bool {
+        let is_bounded = |shortfall: &Shortfall| self.counters.view(shortfall.row).is_some_and(|view| view.bounded);
+        !shortfall.is_empty() && !shortfall.iter().any(is_bounded)
     }
 
     /// Returns whether requests that already wait for the row of [`Decision::short`] leave too little of its limit for this
     /// one. Always false for a request that waits for several rows.
     #[must_use]
-    pub fn is_spoken_for(&self, short: &[Short], now: UnixMillis) -> bool {
-        let [short] = short else { return false };
-        let row = self.counters.leased_row(short.row, now);
-        let too_many = row.map(|row| (row.left() + 1).saturating_sub(short.hits));
-        too_many.is_some_and(|hits| self.waiting().is_spoken_for(short.row, hits))
+    pub fn is_spoken_for(&self, shortfall: &[Shortfall], now: UnixMillis) -> bool {
+        let [shortfall] = shortfall else { return false };
+        let row = self.counters.leased_row(shortfall.row, now);
+        let too_many = row.map(|row| (row.remaining() + 1).saturating_sub(shortfall.hits));
+        too_many.is_some_and(|hits| self.waiting().is_spoken_for(shortfall.row, hits))
     }
 
     /// Returns when the full windows of `charges` have room again; `None` if that depends on requests in flight or on peers.
@@ -39,10 +39,10 @@ impl Limiter {
         charges: &[Charge],
         now: UnixMillis,
     ) -> Option<UnixMillis> {
-        let steps = table.steps(charges, Lead::FREE);
-        steps
+        let checks = table.window_checks(charges, LeaseScope::FREE);
+        checks
             .iter()
-            .filter_map(|step| fits_at(step, &self.counters, now))
+            .filter_map(|check| fits_at(check, &self.counters, now))
             .max()
     }
 
@@ -50,8 +50,8 @@ impl Limiter {
     /// place in its `charges` can belong to another rule.
     pub(crate) fn table_for(&self, first: Option<&Arc<RuleTable>>, charges: &[Charge]) -> Arc<RuleTable> {
         let table = self.table.load();
-        let kept = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_places(first, charges));
-        Arc::clone(kept.unwrap_or(&table))
+        let retained = first.filter(|first| !Arc::ptr_eq(first, &table) && !table.keeps_indices(first, charges));
+        Arc::clone(retained.unwrap_or(&table))
     }
 
     /// Returns the denial of `charges` by the exhausted `row`; `None` if they no longer count in it, as in a new window.
@@ -62,9 +62,9 @@ impl Limiter {
         row: RowRef,
         now: UnixMillis,
     ) -> Option<Decision> {
-        let steps = table.steps(charges, Lead::FREE);
-        let at = self.step_of(&steps, row, now)?;
-        Some(self.denial_at(&steps, at, now))
+        let checks = table.window_checks(charges, LeaseScope::FREE);
+        let index = self.check_index(&checks, row, now)?;
+        Some(self.denial_at(&checks, index, now))
     }
 
     /// Like [`Limiter::denial_by`], for a request that cannot wait for the row of a new window.
@@ -75,37 +75,37 @@ impl Limiter {
         row: RowRef,
         now: UnixMillis,
     ) -> Option<Decision> {
-        let steps = table.steps(charges, Lead::FREE);
-        let at = self.step_of(&steps, row, now).or_else(|| {
+        let checks = table.window_checks(charges, LeaseScope::FREE);
+        let index = self.check_index(&checks, row, now).or_else(|| {
             let rule = self.counters.view(row).map(|view| view.key.rule);
-            steps
+            checks
                 .iter()
-                .position(|step| rule.is_none_or(|rule| rule == step.entry.id))
+                .position(|check| rule.is_none_or(|rule| rule == check.entry.id))
         })?;
-        Some(self.denial_at(&steps, at, now))
+        Some(self.denial_at(&checks, index, now))
     }
 
-    fn step_of(&self, steps: &[Step<'_>], row: RowRef, now: UnixMillis) -> Option<usize> {
-        steps
+    fn check_index(&self, checks: &[WindowCheck<'_>], row: RowRef, now: UnixMillis) -> Option<usize> {
+        checks
             .iter()
-            .position(|step| step.row(&self.counters, now) == Some(row))
+            .position(|check| check.find_or_insert_row(&self.counters, now) == Some(row))
     }
 
-    fn denial_at(&self, steps: &[Step<'_>], at: usize, now: UnixMillis) -> Decision {
-        let mut decision = denial(steps, &self.counters, Stop::Full(at), false, now);
+    fn denial_at(&self, checks: &[WindowCheck<'_>], index: usize, now: UnixMillis) -> Decision {
+        let mut decision = build_denial(checks, &self.counters, ReserveFailure::Full(index), false, now);
         decision.short.clear();
         decision
     }
 
     /// Asks replication for tokens or leases for the rows of [`Decision::short`]. Returns false if it has too many pending
     /// rows to accept them. The caller then wakes replication, and decides again when it is woken.
-    pub fn want(&self, short: &[Short]) -> bool {
-        short.iter().all(|short| self.counters.want(*short))
+    pub fn want(&self, shortfall: &[Shortfall]) -> bool {
+        shortfall.iter().all(|shortfall| self.counters.push_shortfall(*shortfall))
     }
 
     /// Returns the queues of the waiting requests.
     #[must_use]
-    pub fn waiting(&self) -> &Arc<WaitingRoom> {
+    pub fn waiting(&self) -> &Arc<WaitQueues> {
         self.counters.waiting()
     }
 }

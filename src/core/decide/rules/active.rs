@@ -20,40 +20,40 @@ impl Rules {
 
     /// What follows when `rules` come into force instead: whoever kept its name and what it counts by keeps its
     /// place. Others come to vacant places, or new ones: there are never more than two sets of rules need.
-    pub(crate) fn followed_by(&self, rules: Vec<Rule>) -> Self {
-        let mut places: Vec<Option<Rule>> = vec![None; self.0.len()];
-        let mut newcomers = Vec::new();
+    pub(crate) fn replaced_by(&self, rules: Vec<Rule>) -> Self {
+        let mut slots: Vec<Option<Rule>> = vec![None; self.0.len()];
+        let mut added = Vec::new();
         for rule in rules {
-            let same = |former: &Option<Rule>| former.as_ref().is_some_and(|former| is_same(former, &rule));
+            let same = |previous: &Option<Rule>| previous.as_ref().is_some_and(|previous| is_same_rule(previous, &rule));
             match self.0.iter().position(same) {
-                Some(place) => places[place] = Some(rule),
-                None => newcomers.push(rule),
+                Some(index) => slots[index] = Some(rule),
+                None => added.push(rule),
             }
         }
-        let mut newcomers = newcomers.into_iter();
-        for (place, former) in places.iter_mut().zip(self.0.iter()) {
-            if former.is_none() {
-                *place = newcomers.next();
+        let mut added = added.into_iter();
+        for (index, previous) in slots.iter_mut().zip(self.0.iter()) {
+            if previous.is_none() {
+                *index = added.next();
             }
         }
-        places.extend(newcomers.map(Some));
-        Self(places.into())
+        slots.extend(added.map(Some));
+        Self(slots.into())
     }
 
     /// The rules in force and their places, in rising order.
     pub fn iter(&self) -> impl Iterator<Item = (usize, &Rule)> {
-        let places = self.0.iter().enumerate();
-        places.filter_map(|(place, rule)| Some((place, rule.as_ref()?)))
+        let slots = self.0.iter().enumerate();
+        slots.filter_map(|(index, rule)| Some((index, rule.as_ref()?)))
     }
 
     /// The rule at `place`, if one is in force there.
     #[must_use]
-    pub fn get(&self, place: usize) -> Option<&Rule> {
-        self.0.get(place)?.as_ref()
+    pub fn get(&self, index: usize) -> Option<&Rule> {
+        self.0.get(index)?.as_ref()
     }
 
     /// Every place with its rule, if it has one.
-    pub(crate) fn places(&self) -> &[Option<Rule>] {
+    pub(crate) fn slots(&self) -> &[Option<Rule>] {
         &self.0
     }
 }
@@ -62,12 +62,12 @@ impl Rules {
 impl Index<usize> for Rules {
     type Output = Rule;
 
-    fn index(&self, place: usize) -> &Rule {
-        self.get(place).expect("a rule is in force at this place")
+    fn index(&self, rule_index: usize) -> &Rule {
+        self.get(rule_index).expect("a rule is in force at this place")
     }
 }
 
 /// Whether both have the same counters where they have the same windows.
-pub(crate) fn is_same(former: &Rule, rule: &Rule) -> bool {
-    former.name == rule.name && former.count_by == rule.count_by
+pub(crate) fn is_same_rule(previous: &Rule, rule: &Rule) -> bool {
+    previous.name == rule.name && previous.count_by == rule.count_by
 }

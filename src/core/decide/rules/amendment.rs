@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use weir_rules::{Rule, RuleId, UnixMillis, Windows};
 
-use crate::table::schedule::Start;
+use crate::table::schedule::PolicyStart;
 
 /// What was changed of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,26 +18,26 @@ pub struct Amendment {
 }
 
 /// When windows change with their rules, where bounded mode is involved.
-pub(crate) struct Starts {
-    amended: HashMap<RuleId, Start>,
+pub(crate) struct ChangeTimes {
+    amended: HashMap<RuleId, PolicyStart>,
     /// For all that were not amended.
-    from: UnixMillis,
+    default_from: UnixMillis,
 }
 
-impl Starts {
+impl ChangeTimes {
     /// When those of `id` do.
-    pub(crate) fn of(&self, id: RuleId) -> Start {
-        self.amended.get(&id).copied().unwrap_or(Start::at(self.from))
+    pub(crate) fn for_window(&self, id: RuleId) -> PolicyStart {
+        self.amended.get(&id).copied().unwrap_or(PolicyStart::at(self.default_from))
     }
 }
 
 /// The rules as configured, and what was changed of them.
-pub(crate) struct Amended {
+pub(crate) struct RuleInputs {
     configured: Vec<Rule>,
     amendments: BTreeMap<String, Amendment>,
 }
 
-impl Amended {
+impl RuleInputs {
     /// Rules of which nothing was changed yet.
     pub(crate) fn new(configured: Vec<Rule>) -> Self {
         Self {
@@ -48,24 +48,24 @@ impl Amended {
 
     /// Takes in what the configuration says now, and returns the rules to be in force. What was changed of rules by
     /// these names goes on to hold.
-    pub(crate) fn configure(&mut self, configured: Vec<Rule>, from: UnixMillis) -> (Vec<Rule>, Starts) {
+    pub(crate) fn configure(&mut self, configured: Vec<Rule>, from: UnixMillis) -> (Vec<Rule>, ChangeTimes) {
         self.configured = configured;
         let rules = self.rules();
         // What is not agreed yet is not so because of a reload.
-        let awaited = self.starts(&rules).filter(|(_, start)| !start.is_agreed);
-        let amended = awaited.map(|(id, start)| (id, Start { from, ..start })).collect();
-        (rules, Starts { amended, from })
+        let pending = self.change_times(&rules).filter(|(_, start)| !start.is_agreed);
+        let amended = pending.map(|(id, start)| (id, PolicyStart { from, ..start })).collect();
+        (rules, ChangeTimes { amended, default_from: from })
     }
 
     /// Takes in all that is changed now, in place of what was changed before, and returns the rules to be in force.
-    pub(crate) fn amend(&mut self, amendments: BTreeMap<String, Amendment>) -> (Vec<Rule>, Starts) {
-        let former = self.rules();
+    pub(crate) fn amend(&mut self, amendments: BTreeMap<String, Amendment>) -> (Vec<Rule>, ChangeTimes) {
+        let previous = self.rules();
         self.amendments = amendments;
         let rules = self.rules();
         // Windows that come and those that go.
-        let amended = self.starts(&former).chain(self.starts(&rules)).collect();
+        let amended = self.change_times(&previous).chain(self.change_times(&rules)).collect();
         let from = UnixMillis(0);
-        (rules, Starts { amended, from })
+        (rules, ChangeTimes { amended, default_from: from })
     }
 
     /// The windows that rules have been given live, by the names of the rules.
@@ -95,10 +95,10 @@ impl Amended {
     }
 
     /// When the windows of those of `rules` change that were amended.
-    fn starts<'a>(&'a self, rules: &'a [Rule]) -> impl Iterator<Item = (RuleId, Start)> + 'a {
+    fn change_times<'a>(&'a self, rules: &'a [Rule]) -> impl Iterator<Item = (RuleId, PolicyStart)> + 'a {
         let amended = rules.iter().filter_map(|rule| {
             let amendment = self.amendments.get(&rule.name)?;
-            let start = Start {
+            let start = PolicyStart {
                 from: amendment.from,
                 is_agreed: amendment.is_agreed,
             };
@@ -113,7 +113,7 @@ impl Amended {
 
 #[cfg(test)]
 mod tests {
-    use weir_rules::{Hits, KeyHash, Significance, SyncMode};
+    use weir_rules::{Hits, KeyHash, SendThresholds, SyncMode};
 
     use super::*;
     use crate::decide::decision::Charge;
@@ -130,7 +130,7 @@ mod tests {
             Rule::new("a", windows(&["3/minute", "5/hour"])),
             Rule::new("b", windows(&["7/minute"])),
         ];
-        Limiter::new(rules, mode, Significance::default(), 1024)
+        Limiter::new(rules, mode, SendThresholds::default(), 1024)
     }
 
     fn amendment(texts: Option<&[&str]>, from: u64) -> BTreeMap<String, Amendment> {

@@ -6,62 +6,62 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 use weir_rules::{
-    Algorithm, Companion, CountBy, Period, Rule, RuleId, RuleIds, RuleTraits, SyncMode, UnixMillis,
+    Algorithm, CompanionKind, CountBy, Period, Rule, RuleId, RuleIds, RuleProperties, SyncMode, UnixMillis,
     WindowLimit,
 };
 
-use super::active::{Rules, is_same};
-use super::amendment::Starts;
-use super::non_window::{Gate, ban_state};
+use super::active::{Rules, is_same_rule};
+use super::amendment::ChangeTimes;
+use super::non_window::{ExtraLimits, ban_state};
 use super::window::WindowEntry;
 use crate::clients::{self, ClientId, ClientRules, Meter};
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, WindowState};
-use crate::decide::fail_policy::Failing;
+use crate::decide::fail_policy::FailureModes;
 use crate::decide::headers::HeaderNames;
-use crate::decide::window_check::{Step, Steps};
-use crate::lease::window::participants::Lead;
-use crate::table::schedule::{Policy, Role, Schedule};
+use crate::decide::window_check::{WindowCheck, WindowChecks};
+use crate::lease::window::participants::LeaseScope;
+use crate::table::schedule::{Policy, RowRole, Schedule};
 
 /// The rules under one cluster-wide mode. Replaced as a whole.
 pub(crate) struct RuleTable {
     pub(crate) rules: Rules,
     pub(crate) mode: SyncMode,
     /// The default handling of requests that a mode cannot decide. A rule can override it.
-    pub(crate) failing: Failing,
+    pub(crate) on_failure: FailureModes,
     /// Counts the tables: a decision that began under an older one can tell.
     pub(crate) generation: u64,
     pub(crate) header_names: Arc<HeaderNames>,
     pub(crate) client_rules: Arc<ClientRules>,
-    entries: Vec<RuleEntry>,
+    entries: Vec<CompiledRule>,
     has_operator_bans: bool,
 }
 
 /// The limits of one rule.
 #[derive(Default)]
-struct RuleEntry {
+struct CompiledRule {
     windows: SmallVec<[WindowEntry; 4]>,
-    gate: Option<Box<Gate>>,
+    extra_limits: Option<Box<ExtraLimits>>,
     /// It has one window, no gate and no operator bans.
-    is_single: bool,
-    client: Option<Box<ClientEntry>>,
+    is_single_window: bool,
+    client: Option<Box<ClientSettings>>,
     /// A vacant place keeps that of its last rule, for the requests that were charged to it before the change.
     meter: Option<Arc<Meter>>,
 }
 
 /// The settings of one rule or tier for its client records.
-pub(crate) struct ClientEntry {
+pub(crate) struct ClientSettings {
     pub(crate) family: RuleId,
     pub(crate) tier: RuleId,
-    pub(crate) traits: RuleTraits,
+    pub(crate) traits: RuleProperties,
     pub(crate) counts_credentials: bool,
     has_operator_bans: bool,
 }
 
-impl ClientEntry {
+impl ClientSettings {
     /// Returns whether every request updates the client's name and tier.
     pub(crate) fn is_tracked(&self) -> bool {
-        self.traits.reports || self.traits.tracks_tier
+        self.traits.reports_usage || self.traits.tracks_tier
     }
 }
 
@@ -71,7 +71,7 @@ impl RuleTable {
         Self::build(
             (rules, Arc::default()),
             mode,
-            Failing::default(),
+            FailureModes::default(),
             0,
             |_, policy, _| policy.into(),
         )
@@ -80,11 +80,11 @@ impl RuleTable {
     /// The table that follows this one under another mode. Where bounded mode is involved, windows that start at or
     /// before `from` keep their policies: see [`Schedule::change`].
     pub(crate) fn with_mode(&self, mode: SyncMode, from: UnixMillis) -> Self {
-        self.followed_by(
+        self.next_generation(
             self.definitions(),
             mode,
-            self.failing,
-            |former, _, policy, period| former.change(policy, from, period),
+            self.on_failure,
+            |old, _, policy, period| old.change(policy, from, period),
         )
     }
 
@@ -93,26 +93,26 @@ impl RuleTable {
     pub(crate) fn with_rules(
         &self,
         rules: Vec<Rule>,
-        starts: &Starts,
+        starts: &ChangeTimes,
         client_rules: Arc<ClientRules>,
     ) -> Self {
-        let rules = (self.rules.followed_by(rules), client_rules);
-        self.followed_by(rules, self.mode, self.failing, |former, id, policy, period| {
-            former.change_unless_planned(policy, starts.of(id), period)
+        let rules = (self.rules.replaced_by(rules), client_rules);
+        self.next_generation(rules, self.mode, self.on_failure, |old, id, policy, period| {
+            old.change_if_different(policy, starts.for_window(id), period)
         })
     }
 
     /// The table that follows this one where requests that a mode cannot decide are treated in another way.
-    pub(crate) fn with_failing(&self, failing: Failing) -> Self {
-        self.followed_by(self.definitions(), self.mode, failing, |former, _, _, _| {
-            former.clone()
+    pub(crate) fn with_failure_modes(&self, on_failure: FailureModes) -> Self {
+        self.next_generation(self.definitions(), self.mode, on_failure, |old, _, _, _| {
+            old.clone()
         })
     }
 
     /// The table that follows this one when a rule starts or stops using overrides for clients.
     pub(crate) fn with_client_rules(&self, client_rules: Arc<ClientRules>) -> Self {
         let rules = (self.rules.clone(), client_rules);
-        self.followed_by(rules, self.mode, self.failing, |former, _, _, _| former.clone())
+        self.next_generation(rules, self.mode, self.on_failure, |old, _, _, _| old.clone())
     }
 
     fn definitions(&self) -> (Rules, Arc<ClientRules>) {
@@ -120,21 +120,21 @@ impl RuleTable {
     }
 
     /// The next table. `change` says what becomes of the schedules that this one has.
-    fn followed_by(
+    fn next_generation(
         &self,
         rules: (Rules, Arc<ClientRules>),
         mode: SyncMode,
-        failing: Failing,
+        on_failure: FailureModes,
         change: impl Fn(&Schedule, RuleId, Policy, Period) -> Schedule,
     ) -> Self {
-        let former = self.schedules();
-        let mut next = Self::build(rules, mode, failing, self.generation + 1, |id, policy, period| {
-            let former = former.get(&id);
-            former.map_or_else(|| policy.into(), |former| change(former, id, policy, period))
+        let old = self.schedules();
+        let mut next = Self::build(rules, mode, on_failure, self.generation + 1, |id, policy, period| {
+            let old = old.get(&id);
+            old.map_or_else(|| policy.into(), |old| change(old, id, policy, period))
         });
-        for (entry, former) in next.entries.iter_mut().zip(&self.entries) {
+        for (entry, old) in next.entries.iter_mut().zip(&self.entries) {
             if entry.client.is_none() {
-                entry.meter.clone_from(&former.meter);
+                entry.meter.clone_from(&old.meter);
             }
         }
         next
@@ -143,7 +143,7 @@ impl RuleTable {
     fn build(
         (rules, client_rules): (Rules, Arc<ClientRules>),
         mode: SyncMode,
-        failing: Failing,
+        on_failure: FailureModes,
         generation: u64,
         schedule: impl Fn(RuleId, Policy, Period) -> Schedule,
     ) -> Self {
@@ -154,61 +154,61 @@ impl RuleTable {
                 mode: rule.mode_in(mode),
             };
             let traits = client_rules.traits_of(rule);
-            let lent = traits
+            let shared_id = traits
                 .shares_counters
-                .then(|| RuleIds::of_family(rule).of(&window.period.to_string()));
-            let lent = lent.filter(|id| shared.contains(id));
-            let id = lent.unwrap_or_else(|| rule.id(window.period));
+                .then(|| RuleIds::for_family(rule).id(&window.period.to_string()));
+            let shared_id = shared_id.filter(|id| shared.contains(id));
+            let id = shared_id.unwrap_or_else(|| rule.id(window.period));
             let slides = rule.options.algorithm == Algorithm::Sliding;
             let varies = client_limits.is_some() || shared.contains(&id);
             // The previous schedule of a shared ID has the limit of the rule, not of the tier.
-            let mut schedule = match lent {
+            let mut schedule = match shared_id {
                 Some(_) => policy.into(),
                 None => schedule(id, policy, window.period),
             };
-            schedule.reported = Some(window.period)
-                .filter(|period| traits.reports && traits.report_period.is_none_or(|it| it == *period));
-            schedule.varies = varies;
-            schedule.sliding = slides.then_some(window.period);
+            schedule.report_period = Some(window.period)
+                .filter(|period| traits.reports_usage && traits.report_period.is_none_or(|it| it == *period));
+            schedule.has_key_limits = varies;
+            schedule.sliding_period = slides.then_some(window.period);
             let holds = rule.options.hits.is_known_later();
             let refunds = holds || rule.count_by == CountBy::Descriptor;
             schedule.role = match (holds, refunds) {
-                (true, _) => Role::Settled,
-                (false, true) => Role::Refundable,
-                (false, false) => Role::Plain,
+                (true, _) => RowRole::Settled,
+                (false, true) => RowRole::Refundable,
+                (false, false) => RowRole::Plain,
             };
             WindowEntry {
-                slides,
-                holds,
-                refunds,
-                adjusts: slides || refunds || varies,
-                varies,
-                client_limits,
-                is_borrowed: lent.is_some(),
-                failing: failing.with(rule.options.fails),
+                is_sliding: slides,
+                has_holds: holds,
+                has_refunds: refunds,
+                is_adjusted: slides || refunds || varies,
+                varies_by_key: varies,
+                override_family: client_limits,
+                shares_rows: shared_id.is_some(),
+                on_failure: on_failure.with_overrides(rule.options.fails),
                 ..WindowEntry::new(id, window.period, schedule)
             }
         };
         let entry_of = |rule: &Rule| {
             let (family, traits) = (clients::family_id(rule), client_rules.traits_of(rule));
-            let client = ClientEntry {
+            let client = ClientSettings {
                 family,
                 tier: clients::tier_id(rule),
                 traits,
                 counts_credentials: traits.counts_credentials
                     || clients::looks_like_credential(&rule.count_by),
-                has_operator_bans: client_rules.with_bans.contains(&family),
+                has_operator_bans: client_rules.families_with_bans.contains(&family),
             };
-            let client_limits = client_rules.with_limits.get(&family).copied();
+            let client_limits = client_rules.families_with_limits.get(&family).copied();
             let windows = rule
                 .counted_windows()
                 .map(|window| entry(rule, window, client_limits));
             let windows: SmallVec<[_; 4]> = windows.collect();
-            let gate = Gate::of(rule, rule.mode_in(mode), client_limits).map(Box::new);
-            RuleEntry {
-                is_single: windows.len() == 1 && gate.is_none() && !client.has_operator_bans,
+            let extra = ExtraLimits::for_rule(rule, rule.mode_in(mode), client_limits).map(Box::new);
+            CompiledRule {
+                is_single_window: windows.len() == 1 && extra.is_none() && !client.has_operator_bans,
                 client: Some(Box::new(client)),
-                meter: (traits.reports).then(|| {
+                meter: (traits.reports_usage).then(|| {
                     Arc::new(Meter::new(
                         rule,
                         &windows,
@@ -216,13 +216,13 @@ impl RuleTable {
                     ))
                 }),
                 windows,
-                gate,
+                extra_limits: extra,
             }
         };
-        let entries: Vec<RuleEntry> = rules
-            .places()
+        let entries: Vec<CompiledRule> = rules
+            .slots()
             .iter()
-            .map(|rule| rule.as_ref().map_or_else(RuleEntry::default, entry_of))
+            .map(|rule| rule.as_ref().map_or_else(CompiledRule::default, entry_of))
             .collect();
         let header_names = Arc::new(HeaderNames::new(&rules));
         let mut client_entries = entries.iter().filter_map(|entry| entry.client.as_deref());
@@ -230,7 +230,7 @@ impl RuleTable {
         Self {
             rules,
             mode,
-            failing,
+            on_failure,
             generation,
             header_names,
             client_rules,
@@ -250,14 +250,14 @@ impl RuleTable {
     pub(crate) fn single_window(&self, rule: usize) -> Option<&WindowEntry> {
         self.entries
             .get(rule)
-            .filter(|entry| entry.is_single)?
+            .filter(|entry| entry.is_single_window)?
             .windows
             .first()
     }
 
     /// Returns the limits of a rule besides its windows.
-    pub(crate) fn gate(&self, rule: usize) -> Option<&Gate> {
-        self.entries.get(rule)?.gate.as_deref()
+    pub(crate) fn extra_limits(&self, rule: usize) -> Option<&ExtraLimits> {
+        self.entries.get(rule)?.extra_limits.as_deref()
     }
 
     pub(crate) fn meter(&self, rule: usize) -> Option<&Meter> {
@@ -270,7 +270,7 @@ impl RuleTable {
         clients.map(|client| client.family).collect()
     }
 
-    pub(crate) fn client_entry(&self, rule: usize) -> Option<&ClientEntry> {
+    pub(crate) fn client_settings(&self, rule: usize) -> Option<&ClientSettings> {
         self.entries.get(rule)?.client.as_deref()
     }
 
@@ -303,7 +303,7 @@ impl RuleTable {
     ) -> Option<WindowState> {
         let bans = charges.iter().filter_map(|charge| {
             let entry = self
-                .client_entry(charge.rule)
+                .client_settings(charge.rule)
                 .filter(|entry| entry.has_operator_bans)?;
             let (since, until) = counters
                 .client_store()
@@ -313,49 +313,49 @@ impl RuleTable {
         bans.max_by_key(|state| state.window.end)
     }
 
-    pub(crate) fn gates(&self) -> impl Iterator<Item = (usize, &Gate)> {
-        (0..self.entries.len()).filter_map(|rule| Some((rule, self.gate(rule)?)))
+    pub(crate) fn all_extra_limits(&self) -> impl Iterator<Item = (usize, &ExtraLimits)> {
+        (0..self.entries.len()).filter_map(|rule| Some((rule, self.extra_limits(rule)?)))
     }
 
     /// Returns whether `charges`, made for the `earlier` table, name no other rules in this one.
-    pub(crate) fn keeps_places(&self, earlier: &Self, charges: &[Charge]) -> bool {
+    pub(crate) fn keeps_indices(&self, earlier: &Self, charges: &[Charge]) -> bool {
         charges.iter().all(|charge| {
             let rules = self.rules.get(charge.rule).zip(earlier.rules.get(charge.rule));
-            rules.is_none_or(|(rule, former)| is_same(former, rule))
+            rules.is_none_or(|(rule, old)| is_same_rule(old, rule))
         })
     }
 
     /// Returns one entry for each ID.
     fn all_windows(&self) -> impl Iterator<Item = &WindowEntry> {
         let all = self.entries.iter().flat_map(|entry| &entry.windows);
-        all.filter(|entry| !entry.is_borrowed)
+        all.filter(|entry| !entry.shares_rows)
     }
 
     /// Every window that `charges` are to be counted in, in their order.
-    pub(crate) fn steps<'a>(&'a self, charges: &'a [Charge], lead: Lead) -> Steps<'a> {
-        let steps = |charge: &'a Charge| {
+    pub(crate) fn window_checks<'a>(&'a self, charges: &'a [Charge], scope: LeaseScope) -> WindowChecks<'a> {
+        let checks = |charge: &'a Charge| {
             let windows = self.windows(charge.rule).iter();
-            windows.map(move |entry| Step { entry, charge, lead })
+            windows.map(move |entry| WindowCheck { entry, charge, scope })
         };
-        charges.iter().flat_map(steps).collect()
+        charges.iter().flat_map(checks).collect()
     }
 
     pub(crate) fn schedules(&self) -> HashMap<RuleId, Schedule> {
-        let mut schedules: HashMap<_, _> = self.gates().flat_map(|(_, gate)| gate.schedules()).collect();
+        let mut schedules: HashMap<_, _> = self.all_extra_limits().flat_map(|(_, extra)| extra.schedules()).collect();
         for entry in self.all_windows() {
             schedules.insert(entry.id, entry.schedule.clone());
             let mut add = |kind, role| {
                 let mut schedule = entry.schedule.clone();
                 schedule.role = role;
                 // A report needs the refunds of a limit, but not its holds.
-                schedule.reported = schedule.reported.filter(|_| !entry.holds);
+                schedule.report_period = schedule.report_period.filter(|_| !entry.has_holds);
                 schedules.insert(entry.id.companion(kind), schedule);
             };
-            if entry.holds {
-                add(Companion::Holds, Role::Holds(entry.id));
+            if entry.has_holds {
+                add(CompanionKind::Holds, RowRole::Holds(entry.id));
             }
-            if entry.refunds {
-                add(Companion::Refunds, Role::Companion(entry.counted_id()));
+            if entry.has_refunds {
+                add(CompanionKind::Refunds, RowRole::Companion(entry.counted_id()));
             }
         }
         schedules
@@ -392,7 +392,7 @@ fn shared_windows(rules: &Rules, client_rules: &ClientRules) -> HashSet<RuleId> 
         .filter(|(_, rule)| client_rules.traits_of(rule).shares_counters);
     let wanted = tiers.flat_map(|(_, tier)| {
         tier.counted_windows()
-            .map(|it| RuleIds::of_family(tier).of(&it.period.to_string()))
+            .map(|it| RuleIds::for_family(tier).id(&it.period.to_string()))
     });
     let wanted: HashSet<_> = wanted.collect();
     let owners = rules.iter().filter(|_| !wanted.is_empty());

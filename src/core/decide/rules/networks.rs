@@ -5,32 +5,32 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 /// Sorts IPv4 before IPv6, so that one never lies within a range of the other.
-type Place = (bool, u128);
+type SortKey = (bool, u128);
 
 /// The addresses of some networks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Networks {
     /// First and last of each range, in rising order; no two touch.
-    ranges: Box<[(Place, Place)]>,
+    ranges: Box<[(SortKey, SortKey)]>,
 }
 
 impl Networks {
     /// Whether `address` is in one of them. An IPv4-mapped IPv6 address is the IPv4 one.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        let place = place(address.to_canonical());
-        let after = self.ranges.partition_point(|(first, _)| *first <= place);
+        let key = sort_key(address.to_canonical());
+        let after = self.ranges.partition_point(|(first, _)| *first <= key);
         let range = after.checked_sub(1).and_then(|at| self.ranges.get(at));
-        range.is_some_and(|(_, last)| place <= *last)
+        range.is_some_and(|(_, last)| key <= *last)
     }
 }
 
 impl FromIterator<IpNet> for Networks {
     fn from_iter<I: IntoIterator<Item = IpNet>>(networks: I) -> Self {
-        let range = |network: IpNet| (place(network.network()), place(network.broadcast()));
+        let range = |network: IpNet| (sort_key(network.network()), sort_key(network.broadcast()));
         let mut sorted: Vec<_> = networks.into_iter().map(range).collect();
         sorted.sort_unstable();
-        let mut ranges: Vec<(Place, Place)> = Vec::new();
+        let mut ranges: Vec<(SortKey, SortKey)> = Vec::new();
         for (first, last) in sorted {
             match ranges.last_mut() {
                 Some((_, end)) if first <= *end => *end = last.max(*end),
@@ -43,7 +43,7 @@ impl FromIterator<IpNet> for Networks {
     }
 }
 
-fn place(address: IpAddr) -> Place {
+fn sort_key(address: IpAddr) -> SortKey {
     match address {
         IpAddr::V4(v4) => (false, u32::from(v4).into()),
         IpAddr::V6(v6) => (true, v6.into()),

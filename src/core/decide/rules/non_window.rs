@@ -4,38 +4,38 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use smallvec::SmallVec;
-use weir_rules::{Companion, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, KeyHash, LimitKind, Period, Rule, RuleId, RuleIds, SyncMode, UnixMillis};
 
 use super::window::WindowEntry;
 use crate::counters::Counters;
 use crate::decide::decision::{Charge, DenialReason, StateKind, WindowState};
 use crate::decide::window_check::seconds_until;
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::lease::bucket::shape::{Bucket, bucket_id, bucket_shape, client_shape};
-use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, Queue, Reading};
+use crate::lease::pool::{PoolKey, PoolLimit, PoolRef, QueueLimit, PoolStatus};
 use crate::table::register::Registers;
-use crate::table::schedule::{Policy, Role, Schedule};
+use crate::table::schedule::{Policy, RowRole, Schedule};
 
 /// The `Retry-After` for a concurrency limit. The end of a request in flight cannot be predicted.
 const SLOT_RETRY: Duration = Duration::from_secs(1);
 /// The queue of a rule that counts only some statuses, for requests that wait for the responses to others. It takes the
 /// requests of several page loads, and ends before common client timeouts.
-const RESPONSE_QUEUE: Queue = Queue {
-    wait: Duration::from_secs(10),
+const RESPONSE_QUEUE: QueueLimit = QueueLimit {
+    wait_max: Duration::from_secs(10),
     requests_max: 1_024,
 };
 
 /// See the module.
-pub(crate) struct Gate {
+pub(crate) struct ExtraLimits {
     pub(crate) pools: SmallVec<[PoolEntry; 2]>,
-    pub(crate) queue: Option<Queue>,
+    pub(crate) queue: Option<QueueLimit>,
     /// Most holds of the rule are refunded, so requests that only they deny wait in this queue.
-    pub(crate) response_queue: Option<Queue>,
+    pub(crate) response_queue: Option<QueueLimit>,
     pub(crate) ban: Option<BanEntry>,
     /// The rule's family ID, if clients can have limits of their own.
-    client_limits: Option<RuleId>,
+    override_family: Option<RuleId>,
     /// Of the pool that orders the requests that are queued for a window.
-    turn: RuleId,
+    queue_head: RuleId,
     /// Never bounded: a ban on a bounded rule is replicated by gossip.
     mode: SyncMode,
 }
@@ -46,9 +46,9 @@ pub(crate) struct PoolEntry {
     pub(crate) id: RuleId,
     /// Unlike the `id` of a bucket, it is the same on nodes with different units.
     pub(crate) stable_id: RuleId,
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     /// Many clients have the same key.
-    pub(crate) is_common: bool,
+    pub(crate) is_shared: bool,
     /// The cost of a request is known only with its response.
     has_holds: bool,
     mode: SyncMode,
@@ -61,52 +61,52 @@ pub(crate) struct BanEntry {
     pub(crate) denials: WindowEntry,
 }
 
-impl Gate {
+impl ExtraLimits {
     /// Returns the gate of `rule` in `mode`; `None` if windows alone decide its requests.
-    pub(crate) fn of(rule: &Rule, mode: SyncMode, client_limits: Option<RuleId>) -> Option<Self> {
+    pub(crate) fn for_rule(rule: &Rule, mode: SyncMode, override_family: Option<RuleId>) -> Option<Self> {
         let counts_statuses = rule.options.hits.selects_statuses();
         if rule.has_only_windows() && !counts_statuses {
             return None;
         }
-        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIds::of_rule(rule));
-        let mut gate = Self {
+        let (mode, ids) = (mode.min(SyncMode::Gossip), RuleIds::for_rule(rule));
+        let mut extra = Self {
             pools: SmallVec::new(),
             queue: None,
             response_queue: None,
             ban: None,
-            client_limits,
-            turn: ids.of("queue"),
+            override_family,
+            queue_head: ids.id("queue"),
             mode,
         };
         for limit in &rule.windows {
             let (hits, period) = (limit.limit.hits(), limit.period);
-            let mut add_pool = |id, shape: Shape| {
-                let is_common = weir_rules::counts_service(rule);
-                gate.pools.push(PoolEntry {
+            let mut add_pool = |id, shape: PoolShape| {
+                let is_shared = weir_rules::has_service_key(rule);
+                extra.pools.push(PoolEntry {
                     id,
-                    stable_id: if shape.is_bucket() { ids.of("rate") } else { id },
+                    stable_id: if shape.is_bucket() { ids.id("rate") } else { id },
                     shape,
-                    is_common,
+                    is_shared,
                     has_holds: rule.options.hits.is_known_later(),
                     mode,
                 });
             };
             match limit.kind() {
                 LimitKind::Bucket { burst } => add_pool(bucket_id(ids, period), bucket_shape(*limit, burst)),
-                LimitKind::Concurrency => add_pool(ids.of("concurrent"), Shape::slots(hits)),
+                LimitKind::Concurrency => add_pool(ids.id("concurrent"), PoolShape::slots(hits)),
                 LimitKind::Queue => {
-                    gate.queue = Some(Queue {
-                        wait: period.nominal(),
+                    extra.queue = Some(QueueLimit {
+                        wait_max: period.nominal(),
                         requests_max: hits,
                     });
                 }
                 LimitKind::Ban { duration } => {
                     // The bans of a dry run must not apply once the rule is enforced.
-                    let id = ids.of(if rule.options.shadow { "shadow-ban" } else { "ban" });
+                    let id = ids.id(if rule.options.shadow { "shadow-ban" } else { "ban" });
                     let mut schedule = Schedule::from(Policy { limit: hits, mode });
-                    schedule.role = Role::Companion(id);
-                    let denials = WindowEntry::new(id.companion(Companion::Denials), period, schedule);
-                    gate.ban = Some(BanEntry {
+                    schedule.role = RowRole::Companion(id);
+                    let denials = WindowEntry::new(id.companion(CompanionKind::Denials), period, schedule);
+                    extra.ban = Some(BanEntry {
                         id,
                         duration,
                         denials,
@@ -116,12 +116,12 @@ impl Gate {
                 _ => {}
             }
         }
-        let own = gate.queue.unwrap_or(RESPONSE_QUEUE);
-        gate.response_queue = counts_statuses.then_some(Queue {
-            wait: own.wait.max(RESPONSE_QUEUE.wait),
+        let own = extra.queue.unwrap_or(RESPONSE_QUEUE);
+        extra.response_queue = counts_statuses.then_some(QueueLimit {
+            wait_max: own.wait_max.max(RESPONSE_QUEUE.wait_max),
             requests_max: own.requests_max.max(RESPONSE_QUEUE.requests_max),
         });
-        Some(gate)
+        Some(extra)
     }
 
     pub(crate) fn bucket(&self) -> Option<PoolEntry> {
@@ -136,75 +136,75 @@ impl Gate {
         now: UnixMillis,
     ) -> impl Iterator<Item = PoolEntry> + 'a {
         self.pools.iter().map(move |pool| PoolEntry {
-            shape: client_shape(pool.shape, self.client_limits, counters, key, now),
+            shape: client_shape(pool.shape, self.override_family, counters, key, now),
             ..*pool
         })
     }
 
-    /// Returns the bucket among [`Gate::pools_of`].
+    /// Returns the bucket among [`ExtraLimits::pools_of`].
     pub(crate) fn bucket_of(&self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Option<PoolEntry> {
         self.pools_of(counters, key, now)
             .find(|pool| pool.shape.is_bucket())
     }
 
     /// Returns its bucket for all clients.
-    pub(crate) fn definition(&self) -> Option<Bucket> {
+    pub(crate) fn bucket_definition(&self) -> Option<Bucket> {
         self.bucket().map(|pool| Bucket {
             id: pool.id,
             shape: pool.shape,
             mode: pool.mode,
-            client_limits: self.client_limits,
+            family: self.override_family,
         })
     }
 
     /// Returns the schedules of its companion rows, which say whether those are replicated.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = (RuleId, Schedule)> {
-        let levels = self.pools.iter().map(|pool| (pool.id, Companion::Level));
+        let levels = self.pools.iter().map(|pool| (pool.id, CompanionKind::BucketLevel));
         let bans = self.ban.iter();
         let bans = bans
-            .flat_map(|ban| [Companion::Denials, Companion::Ban, Companion::Lift].map(|kind| (ban.id, kind)));
+            .flat_map(|ban| [CompanionKind::Denials, CompanionKind::Ban, CompanionKind::Unban].map(|kind| (ban.id, kind)));
         levels.chain(bans).map(|(id, kind)| {
             let mode = self.mode;
             let mut schedule = Schedule::from(Policy { limit: 1, mode });
-            schedule.role = Role::Companion(id);
+            schedule.role = RowRole::Companion(id);
             (id.companion(kind), schedule)
         })
     }
 
     /// Returns the single local slot that the first request in the queue for a window holds.
-    pub(crate) fn turn(&self, key: KeyHash) -> PoolRef {
+    pub(crate) fn queue_head(&self, key: KeyHash) -> PoolRef {
         PoolRef {
-            key: PoolKey { rule: self.turn, key },
-            shape: Shape::slots(1),
+            key: PoolKey { rule: self.queue_head, key },
+            shape: PoolShape::slots(1),
             mode: SyncMode::Local,
             has_holds: false,
         }
     }
 
     /// Returns the ID and the parameters of each of its pools.
-    pub(crate) fn shapes(&self) -> impl Iterator<Item = (RuleId, PoolLimit)> {
+    pub(crate) fn pool_limits(&self) -> impl Iterator<Item = (RuleId, PoolLimit)> {
         let pools = self.pools.iter().map(|pool| {
             let limit = PoolLimit {
                 shape: pool.shape,
                 mode: pool.mode,
-                client_limits: self.client_limits,
+                family: self.override_family,
             };
             (pool.id, limit)
         });
-        let turn = PoolLimit {
-            shape: Shape::slots(1),
+        let head = PoolLimit {
+            shape: PoolShape::slots(1),
             mode: SyncMode::Local,
-            client_limits: None,
+            family: None,
         };
-        pools.chain(self.queue.or(self.response_queue).map(|_| (self.turn, turn)))
+        pools.chain(self.queue.or(self.response_queue).map(|_| (self.queue_head, head)))
     }
 
-    pub(crate) fn turn_id(&self) -> RuleId {
-        self.turn
+    pub(crate) fn queue_id(&self) -> RuleId {
+        self.queue_head
     }
 
     /// Returns the ban registers of `key`, if the rule bans.
-    pub(crate) fn bans<'a>(&self, counters: &'a Counters, key: KeyHash) -> Option<Registers<'a>> {
+    pub(crate) fn ban_registers<'a>(&self, counters: &'a Counters, key: KeyHash) -> Option<Registers<'a>> {
         Some(Registers {
             counters,
             rule: self.ban.as_ref()?.id,
@@ -214,19 +214,19 @@ impl Gate {
     }
 
     /// Returns the state that denies `charge`, if its key is banned.
-    pub(crate) fn banned(
+    pub(crate) fn active_ban(
         &self,
         counters: &Counters,
         charge: &Charge,
         now: UnixMillis,
     ) -> Option<WindowState> {
-        let until = self.bans(counters, charge.key)?.banned_until(now)?;
+        let until = self.ban_registers(counters, charge.key)?.banned_until(now)?;
         Some(ban_state(charge.rule, self.ban.as_ref()?.duration, until, now))
     }
 }
 
 impl PoolEntry {
-    pub(crate) fn of(self, key: KeyHash) -> PoolRef {
+    pub(crate) fn for_key(self, key: KeyHash) -> PoolRef {
         PoolRef {
             key: PoolKey { rule: self.id, key },
             shape: self.shape,
@@ -244,7 +244,7 @@ impl PoolEntry {
         }
     }
 
-    pub(crate) fn reason(self) -> DenialReason {
+    pub(crate) fn denial_reason(self) -> DenialReason {
         if self.shape.is_bucket() {
             DenialReason::Limit
         } else {
@@ -256,21 +256,21 @@ impl PoolEntry {
     pub(crate) fn state(
         self,
         rule: usize,
-        reading: Reading,
+        status: PoolStatus,
         is_denied: bool,
         now: UnixMillis,
     ) -> WindowState {
         let (kind, period, reset) = match (self.shape.is_bucket(), is_denied) {
-            (true, true) => (StateKind::Bucket, self.shape.fill_time(), reading.fits_at),
-            (true, false) => (StateKind::Bucket, self.shape.fill_time(), reading.full_at),
+            (true, true) => (StateKind::Bucket, self.shape.fill_time(), status.fits_at),
+            (true, false) => (StateKind::Bucket, self.shape.fill_time(), status.full_at),
             (false, _) => (StateKind::Concurrency, SLOT_RETRY, now.plus(SLOT_RETRY)),
         };
         WindowState {
             rule,
             period: period_of(period),
-            window: kind.window(reset.max(now)),
+            window: kind.encode(reset.max(now)),
             limit: self.shape.capacity,
-            remaining: if is_denied { 0 } else { reading.available },
+            remaining: if is_denied { 0 } else { status.available },
             reset_seconds: seconds_until(reset, now),
         }
     }
@@ -281,7 +281,7 @@ pub(crate) fn ban_state(rule: usize, duration: Duration, until: UnixMillis, now:
     WindowState {
         rule,
         period: period_of(duration),
-        window: StateKind::Ban.window(until),
+        window: StateKind::Ban.encode(until),
         limit: 0,
         remaining: 0,
         reset_seconds: seconds_until(until, now),

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicU64, fence};
 
 use arc_swap::{ArcSwapOption, Guard};
-use weir_rules::{Companion, KeyHash, Period, RuleId, SyncMode, UnixMillis, Window};
+use weir_rules::{CompanionKind, KeyHash, Period, RuleId, SyncMode, UnixMillis, Window};
 
-use crate::decide::fail_policy::Failing;
+use crate::decide::fail_policy::FailureModes;
 use crate::table::CounterTable;
 use crate::table::schedule::Schedule;
-use crate::table::sliding::Usage;
-use crate::table::storage::group::{Claim, Group};
+use crate::table::sliding::WindowUsage;
+use crate::table::storage::group::{GroupSource, Group};
 
 /// One window of one rule.
 pub(crate) struct WindowEntry {
@@ -19,24 +19,24 @@ pub(crate) struct WindowEntry {
     pub(crate) period: Period,
     pub(crate) schedule: Schedule,
     /// The window before still counts.
-    pub(crate) slides: bool,
+    pub(crate) is_sliding: bool,
     /// Requests hold room here until their responses are known.
-    pub(crate) holds: bool,
+    pub(crate) has_holds: bool,
     /// Hits can be refunded.
-    pub(crate) refunds: bool,
-    /// The room of a key can differ from the limit: it `slides`, `refunds` or `varies`.
-    pub(crate) adjusts: bool,
+    pub(crate) has_refunds: bool,
+    /// The room of a key can differ from the limit: it `is_sliding`, `has_refunds` or `varies_by_key`.
+    pub(crate) is_adjusted: bool,
     /// The keys of its rows have different limits, by tier or by runtime change.
-    pub(crate) varies: bool,
+    pub(crate) varies_by_key: bool,
     /// The rule's family ID, if clients can have limits of their own.
-    pub(crate) client_limits: Option<RuleId>,
+    pub(crate) override_family: Option<RuleId>,
     /// It belongs to a tier, and counts in the rows of the tier's rule.
-    pub(super) is_borrowed: bool,
-    pub(crate) failing: Failing,
+    pub(super) shares_rows: bool,
+    pub(crate) on_failure: FailureModes,
     /// The group of the window in progress, so that neither calendar nor registry is asked each time.
-    pub(super) current: ArcSwapOption<Group>,
+    pub(super) current_group: ArcSwapOption<Group>,
     /// The two things of it that a decision needs when the row exists.
-    pub(super) recent: Recent,
+    pub(super) cached: CachedWindow,
     /// The group of the window before, where that counts.
     pub(super) previous: ArcSwapOption<Group>,
 }
@@ -48,24 +48,24 @@ impl WindowEntry {
             id,
             period,
             schedule,
-            slides: false,
-            holds: false,
-            refunds: false,
-            adjusts: false,
-            varies: false,
-            client_limits: None,
-            is_borrowed: false,
-            failing: Failing::default(),
-            current: ArcSwapOption::empty(),
-            recent: Recent::default(),
+            is_sliding: false,
+            has_holds: false,
+            has_refunds: false,
+            is_adjusted: false,
+            varies_by_key: false,
+            override_family: None,
+            shares_rows: false,
+            on_failure: FailureModes::default(),
+            current_group: ArcSwapOption::empty(),
+            cached: CachedWindow::default(),
             previous: ArcSwapOption::empty(),
         }
     }
 
     /// Returns the ID of the rows that requests count in when they are admitted.
     pub(crate) fn counted_id(&self) -> RuleId {
-        if self.holds {
-            self.id.companion(Companion::Holds)
+        if self.has_holds {
+            self.id.companion(CompanionKind::Holds)
         } else {
             self.id
         }
@@ -74,19 +74,19 @@ impl WindowEntry {
     /// The group of the window that contains `now`; `None` at the bound of groups.
     #[inline]
     pub(crate) fn group_at(&self, counters: &CounterTable, now: UnixMillis) -> Guard<Option<Arc<Group>>> {
-        let current = self.current.load();
+        let current = self.current_group.load();
         match &*current {
             Some(group) if group.window.contains(now) && !group.is_closed() => current,
-            _ => Guard::from_inner(self.turn(counters, now)),
+            _ => Guard::from_inner(self.advance_group(counters, now)),
         }
     }
 
     #[cold]
-    fn turn(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<Group>> {
-        let group = counters.group(self.counted_id(), self.period.window_at(now), Claim::Request, now);
-        self.current.store(group.clone());
+    fn advance_group(&self, counters: &CounterTable, now: UnixMillis) -> Option<Arc<Group>> {
+        let group = counters.group(self.counted_id(), self.period.window_at(now), GroupSource::Request, now);
+        self.current_group.store(group.clone());
         if let Some(group) = &group {
-            self.recent.store(group.window, group.salt());
+            self.cached.store(group.window, group.salt());
         }
         group
     }
@@ -98,34 +98,34 @@ impl WindowEntry {
         window: Window,
         key: KeyHash,
         mode: SyncMode,
-    ) -> Usage {
+    ) -> WindowUsage {
         let known = self.previous.load();
         if let Some(group) = &*known
             && group.window.end == window.start
             && !group.is_closed()
         {
-            return counters.counted(group, key, mode);
+            return counters.usage(group, key, mode);
         }
         // It may come to be only now: peers tell of the hits that they counted in it.
         let Some(group) = counters.find_group(self.id, self.period.window_before(window)) else {
-            return Usage::default();
+            return WindowUsage::default();
         };
-        let counted = counters.counted(&group, key, mode);
+        let counted = counters.usage(&group, key, mode);
         self.previous.store(Some(group));
         counted
     }
 
     /// The window that contains `now` and the salt of its group, if it was looked up before.
     #[inline]
-    pub(crate) fn window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
-        self.recent.load().filter(|(window, _)| window.contains(now))
+    pub(crate) fn cached_window_at(&self, now: UnixMillis) -> Option<(Window, u128)> {
+        self.cached.load().filter(|(window, _)| window.contains(now))
     }
 }
 
 /// A window and its salt, read without a shared write: a sequence lock whose readers and writers give up
 /// rather than wait. `version` is odd while the words change.
 #[derive(Default)]
-pub(super) struct Recent {
+pub(super) struct CachedWindow {
     version: AtomicU64,
     start: AtomicU64,
     end: AtomicU64,
@@ -133,7 +133,7 @@ pub(super) struct Recent {
     salt_high: AtomicU64,
 }
 
-impl Recent {
+impl CachedWindow {
     #[inline]
     fn load(&self) -> Option<(Window, u128)> {
         let version = self.version.load(Acquire);
@@ -143,15 +143,15 @@ impl Recent {
         let salt = u128::from(self.salt_high.load(Relaxed)) << 64 | low;
         // A word of a later change brings, by the writer's Release fence, the odd version with it.
         fence(Acquire);
-        let whole = version.is_multiple_of(2) && self.version.load(Relaxed) == version;
-        whole.then_some((Window { start, end }, salt))
+        let is_consistent = version.is_multiple_of(2) && self.version.load(Relaxed) == version;
+        is_consistent.then_some((Window { start, end }, salt))
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "the two halves")]
     fn store(&self, window: Window, salt: u128) {
         let version = self.version.load(Relaxed);
-        let free = version.is_multiple_of(2);
-        if !free
+        let is_unlocked = version.is_multiple_of(2);
+        if !is_unlocked
             || self
                 .version
                 .compare_exchange(version, version + 1, Acquire, Relaxed)

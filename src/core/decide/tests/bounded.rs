@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use weir_rules::{
-    Hits, KeyHash, Overflow, Period, RowKey, Rule, Significance, SyncMode, UnixMillis, Window, WithoutShare,
+    Hits, KeyHash, OverflowPolicy, Period, RowKey, Rule, SendThresholds, SyncMode, UnixMillis, Window, NoSharePolicy,
 };
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
@@ -14,9 +14,9 @@ use crate::decide::*;
 use crate::table::RowRef;
 
 /// A share for each limit.
-struct ByLimit(HashMap<u64, u64>);
+struct SharesByLimit(HashMap<u64, u64>);
 
-impl Shares for ByLimit {
+impl Shares for SharesByLimit {
     fn share(&self, limit: u64, _key: KeyHash, _window: Window) -> u64 {
         self.0.get(&limit).copied().unwrap_or(0)
     }
@@ -28,7 +28,7 @@ impl Shares for ByLimit {
 
 fn bounded<const N: usize>(rules: Vec<Rule>, shares: [(u64, u64); N]) -> Limiter {
     let limiter = limiter(rules, SyncMode::Bounded);
-    limiter.counters().set_shares(Box::new(ByLimit(shares.into())));
+    limiter.counters().set_shares(Box::new(SharesByLimit(shares.into())));
     limiter
 }
 
@@ -192,20 +192,20 @@ fn windows_that_lack_rights_are_all_named() {
 #[test]
 fn near_the_end_of_its_rights_a_row_is_due_and_far_from_it_it_is_not() {
     let limiter = bounded(vec![rule("a", &["1000/minute"])], [(1000, 100)]);
-    let due: Vec<Due> = (0..100).map(|_| limiter.check(&[charge(0)], NOW).due).collect();
-    assert!(due[..15].iter().all(|due| *due == Due::No), "{due:?}");
+    let due: Vec<SyncAction> = (0..100).map(|_| limiter.check(&[charge(0)], NOW).due).collect();
+    assert!(due[..15].iter().all(|due| *due == SyncAction::No), "{due:?}");
     // No response waits for it: no peer counts on these hits.
-    assert!(due[20..].iter().all(|due| *due == Due::Wake), "{due:?}");
+    assert!(due[20..].iter().all(|due| *due == SyncAction::Wake), "{due:?}");
 }
 
 #[test]
 fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
-    for (overflow, passes) in [(Overflow::Deny, false), (Overflow::Allow, true)] {
+    for (overflow, passes) in [(OverflowPolicy::Deny, false), (OverflowPolicy::Allow, true)] {
         let rules = vec![rule("a", &["5/minute"]), rule("b", &["5/minute", "50/hour"])];
-        let limiter = Limiter::new(rules, SyncMode::Bounded, Significance::default(), 64);
+        let limiter = Limiter::new(rules, SyncMode::Bounded, SendThresholds::default(), 64);
         limiter
             .counters()
-            .set_shares(Box::new(ByLimit([(5, 5), (50, 50)].into())));
+            .set_shares(Box::new(SharesByLimit([(5, 5), (50, 50)].into())));
         limiter.set_overflow(overflow);
         // Well mixed, as real keys are.
         let client = |n: u128| Charge {
@@ -229,7 +229,7 @@ fn a_key_without_room_is_denied_or_passes_uncounted_as_configured() {
         for charges in [&late[..1], &late[..]] {
             let decision = limiter.check(charges, NOW);
             assert_eq!((is_admitted(&decision), wanted(&decision)), (passes, vec![]));
-            assert!(decision.due == Due::No && !decision.created);
+            assert!(decision.due == SyncAction::No && !decision.created);
         }
         let stats = limiter.counters().stats();
         assert!(stats.overflowed >= 2 && stats.evicted == 0, "{stats:?}");
@@ -250,7 +250,7 @@ fn a_switch_to_or_from_bounded_waits_for_the_next_window() {
         ..rule("c", &["7/day"])
     };
     let limiter = limiter(vec![a.clone(), b.clone(), local], SyncMode::Gossip);
-    let shares = ByLimit([(5, 2), (50, 0)].into());
+    let shares = SharesByLimit([(5, 2), (50, 0)].into());
     limiter.counters().set_shares(Box::new(shares));
     let minute = std::time::Duration::from_secs(60);
     let [first, second, third] = [0, 1, 2].map(|n| NOW.plus(minute * n));
@@ -289,9 +289,9 @@ fn a_switch_to_or_from_bounded_waits_for_the_next_window() {
 #[test]
 fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
     for (without_share, with_peers, due) in [
-        (WithoutShare::Deny, 0, Due::No),
-        (WithoutShare::Gossip, 2, Due::Await),
-        (WithoutShare::Local, 5, Due::No),
+        (NoSharePolicy::Deny, 0, SyncAction::No),
+        (NoSharePolicy::Gossip, 2, SyncAction::Await),
+        (NoSharePolicy::Local, 5, SyncAction::No),
     ] {
         let a = rule("a", &["5/minute"]);
         let wide = rule("b", &["5/minute", "50/hour"]);
@@ -302,7 +302,7 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
         let decisions: Vec<_> = (0..9).map(|_| limiter.check(&[charge(0)], NOW)).collect();
         let admitted = decisions.iter().filter(|decision| is_admitted(decision));
         assert_eq!(admitted.count(), with_peers, "{without_share:?}");
-        let denies = without_share == WithoutShare::Deny;
+        let denies = without_share == NoSharePolicy::Deny;
         assert_eq!(
             decisions[8].reason == DenialReason::NoShare,
             denies,
@@ -315,14 +315,14 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
         // What was counted is told to the peers in any case.
         assert_eq!(limiter.counters().take_changed().is_some(), !denies);
         // Several windows: rights are spent where there are some, and nothing is kept of a denial.
-        let hour = wide_row(&limiter);
+        let hour = hour_row(&limiter);
         limiter.counters().raise_allowance(hour, 3);
         let both: Vec<_> = (0..9).map(|_| limiter.check(&[charge(1)], NOW)).collect();
         let admitted = both.iter().filter(|decision| is_admitted(decision)).count() as u64;
         assert_eq!(admitted, if denies { 0 } else { 5 });
         assert_eq!(limiter.counters().view(hour).unwrap().own, admitted);
         // Its share decided, rights are all that counts.
-        limiter.counters().set_shares(Box::new(ByLimit([(5, 1)].into())));
+        limiter.counters().set_shares(Box::new(SharesByLimit([(5, 1)].into())));
         let next = NOW.plus(std::time::Duration::from_secs(60));
         let admitted = (0..9).filter(|_| is_admitted(&limiter.check(&[charge(0)], next)));
         assert_eq!(admitted.count(), 1);
@@ -331,7 +331,7 @@ fn a_replica_without_a_share_falls_back_as_configured_until_it_has_one() {
 }
 
 /// Alice's row in the hour of rule b.
-fn wide_row(limiter: &Limiter) -> RowRef {
+fn hour_row(limiter: &Limiter) -> RowRef {
     let key = RowKey {
         rule: limiter.rules()[1].id(Period::Hour),
         window: Period::Hour.window_at(NOW),
@@ -346,14 +346,14 @@ fn a_share_that_is_decided_wakes_those_who_wait_for_it() {
     let limiter = limiter(vec![a.clone()], SyncMode::Bounded);
     let denied = limiter.check(&[charge(0)], NOW);
     let mut waiting = limiter.waiting().enter(&denied.short).unwrap();
-    limiter.counters().set_shares(Box::new(ByLimit([(5, 2)].into())));
+    limiter.counters().set_shares(Box::new(SharesByLimit([(5, 2)].into())));
     let start = denied.windows[0].window.start;
     limiter
         .counters()
         .reassess(start, |_, view| view.limit.unwrap() / 2);
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     let woken = std::pin::Pin::new(&mut waiting).poll(&mut context);
-    assert_eq!(woken, std::task::Poll::Ready(Woken::Retry));
+    assert_eq!(woken, std::task::Poll::Ready(WakeReason::Retry));
     assert!(is_admitted(&limiter.check(&[charge(0)], NOW)));
 }
 

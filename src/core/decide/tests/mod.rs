@@ -13,7 +13,7 @@ use std::time::Duration;
 use http::HeaderMap;
 use proptest::prelude::*;
 use smallvec::SmallVec;
-use weir_rules::{CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, Significance, SyncMode, UnixMillis};
+use weir_rules::{CountBy, HeaderSettings, Hits, KeyHash, RowKey, Rule, SendThresholds, SyncMode, UnixMillis};
 
 use super::*;
 use crate::table::RowRef;
@@ -26,7 +26,7 @@ pub(crate) fn rule(name: &str, windows: &[&str]) -> Rule {
 }
 
 pub(crate) fn limiter(rules: Vec<Rule>, mode: SyncMode) -> Limiter {
-    Limiter::new(rules, mode, Significance::default(), 1_000)
+    Limiter::new(rules, mode, SendThresholds::default(), 1_000)
 }
 
 pub(crate) fn charge(rule: usize) -> Charge {
@@ -94,7 +94,7 @@ fn a_denied_request_counts_in_no_window_and_shows_what_is_unconsumed_elsewhere()
         let denied = limiter.check(&both, NOW);
         assert_eq!(denied.outcome, Outcome::Denied { window: 0 });
         assert_eq!(remaining(&denied), [0, 98, 48]);
-        assert_eq!(denied.due, Due::No);
+        assert_eq!(denied.due, SyncAction::No);
     }
     let next = NOW.plus(Duration::from_secs(1));
     assert_eq!(remaining(&limiter.check(&both, next)), [1, 97, 47]);
@@ -144,7 +144,7 @@ fn local_rows_wait_for_no_replication_until_gossip_comes_on() {
         ..rule("b", &["5/minute"])
     };
     let limiter = limiter(vec![rule("a", &["5/minute"]), overridden], SyncMode::Local);
-    assert_eq!(limiter.check(&[charge(0), charge(1)], NOW).due, Due::No);
+    assert_eq!(limiter.check(&[charge(0), charge(1)], NOW).due, SyncAction::No);
     assert_eq!(limiter.counters().take_changed(), None);
     limiter.set_mode(SyncMode::Gossip, NOW);
     let views = std::iter::from_fn(|| limiter.counters().take_changed())
@@ -152,7 +152,7 @@ fn local_rows_wait_for_no_replication_until_gossip_comes_on() {
     let mut replicated: Vec<_> = views.map(|view| (view.own, view.replicated)).collect();
     replicated.sort_unstable();
     assert_eq!(replicated, [(1, false), (1, true)]);
-    assert_eq!(limiter.check(&[charge(0)], NOW).due, Due::Await);
+    assert_eq!(limiter.check(&[charge(0)], NOW).due, SyncAction::Await);
     assert!(limiter.counters().take_changed().is_some());
     assert_eq!(limiter.counters().take_changed(), None);
 }
@@ -391,7 +391,7 @@ proptest! {
     fn due_without_division_is_the_documented_threshold(
         unsent in 0u64..1 << 41, remaining in 0u64..1 << 41, replicas in 0u32.., alpha in 1u32..1000,
     ) {
-        let significance = Significance { alpha_permille: alpha, epsilon_permille: 0 };
+        let significance = SendThresholds { alpha_permille: alpha, epsilon_permille: 0 };
         let threshold = u128::from(remaining) * u128::from(alpha) / (1000 * u128::from(replicas.max(1)));
         for unsent in [unsent, u64::try_from(threshold).unwrap(), threshold.saturating_sub(1) as u64] {
             let documented = u128::from(unsent) >= threshold.max(1);
@@ -443,7 +443,7 @@ proptest! {
 fn a_bucket_that_the_full_pool_table_refills_early_is_counted() {
     // It refills too quickly for its level to be saved in a register.
     let rule = Rule::new("r", ["1/second burst 1".parse().unwrap()]);
-    let limiter = Limiter::new(vec![rule], SyncMode::Local, Significance::default(), 64);
+    let limiter = Limiter::new(vec![rule], SyncMode::Local, SendThresholds::default(), 64);
     let admits = |key: u128| {
         let charge = Charge {
             rule: 0,

@@ -7,8 +7,8 @@ use std::thread;
 
 use proptest::prelude::*;
 use weir_rules::{
-    Algorithm, CountBy, Hits, KeyHash, Limit, Overflow, Period, RowKey, Rule, SyncMode, UnixMillis,
-    WithoutShare,
+    Algorithm, CountBy, Hits, KeyHash, Limit, OverflowPolicy, Period, RowKey, Rule, SyncMode, UnixMillis,
+    NoSharePolicy,
 };
 
 use super::tests::{ALICE, NOW, charge, is_admitted, limiter, remaining, row, rule};
@@ -111,7 +111,7 @@ fn bounded_mode_leaves_to_gossip_what_it_cannot_promise() {
 }
 
 #[test]
-fn who_is_in_flight_holds_room_until_it_is_known_whether_it_counts() {
+fn a_request_in_flight_holds_hits_until_its_response() {
     let limiter = limiter(vec![failures(&["3/minute"])], SyncMode::Gossip);
     let mut held: Vec<_> = (0..3).map(|_| limiter.hold(&[charge(0)], NOW)).collect();
     assert!(held.iter().all(|(decision, _)| is_admitted(decision)));
@@ -204,7 +204,7 @@ fn what_a_response_costs_counts_beyond_the_limit_once_and_not_beyond_a_window() 
     let limiter = limiter(vec![rule], SyncMode::Gossip);
     let (mut decision, reservation) = limiter.hold(&[charge(0)], NOW);
     let due = limiter.settle(reservation, &mut decision.windows, |_, _| 250);
-    assert_eq!((remaining(&decision), due), (vec![0, 750], Due::Await));
+    assert_eq!((remaining(&decision), due), (vec![0, 750], SyncAction::Await));
     let (denied, _) = limiter.hold(&[charge(0)], NOW);
     assert_eq!(denied.outcome, Outcome::Denied { window: 0 });
     let (mut decision, reservation) = limiter.hold(&[charge(0)], at(60));
@@ -370,10 +370,10 @@ fn concurrent_large_costs_count_in_all_windows_or_none() {
 }
 
 #[test]
-fn a_rule_says_itself_what_becomes_of_requests_without_a_share() {
+fn a_rule_overrides_the_policy_without_a_share() {
     let strict = rule("a", &["5/minute"]);
     let mut lenient = rule("b", &["5/minute"]);
-    lenient.options.fails.without_share = Some(WithoutShare::Local);
+    lenient.options.fails.without_share = Some(NoSharePolicy::Local);
     let limiter = limiter(vec![strict, lenient], SyncMode::Bounded);
     let denied = limiter.check(&[charge(0)], NOW);
     assert_eq!(
@@ -385,10 +385,10 @@ fn a_rule_says_itself_what_becomes_of_requests_without_a_share() {
 }
 
 #[test]
-fn a_rule_says_itself_what_becomes_of_requests_without_room() {
+fn a_rule_overrides_the_overflow_policy() {
     let strict = rule("a", &["5/minute"]);
     let mut lenient = rule("b", &["5/minute"]);
-    lenient.options.fails.overflow = Some(Overflow::Allow);
+    lenient.options.fails.overflow = Some(OverflowPolicy::Allow);
     let limiter = Limiter::new(vec![strict, lenient], SyncMode::Bounded, Default::default(), 64);
     // The first rule fills the table, and the second its part of the reserve.
     for key in 0..72 {

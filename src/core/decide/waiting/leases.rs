@@ -6,16 +6,16 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 
-use super::{Room, Stay, Waiter, Waiting, WaitingRoom, waiters};
+use super::{QueuesRef, WaitKind, Waiter, WaitHandle, WaitQueues, waiters};
 use crate::table::RowRef;
-use crate::table::tokens::Short;
+use crate::table::tokens::Shortfall;
 
 /// Requests are woken from the front of a queue, one per worker thread at a time.
 const DECIDING_MAX: usize = 64;
 
 /// The hits that requests wait for in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Demand {
+pub(crate) struct LeaseDemand {
     /// Of the requests that fit the current lease.
     pub(crate) covered: u64,
     /// Of the others.
@@ -29,31 +29,31 @@ pub(crate) struct Demand {
 }
 
 /// Deducts the cost of `waiter` from the `unused` hits of a lease, and returns whether it fits.
-fn cover(unused: &mut u64, waiter: &Waiter) -> bool {
+fn try_deduct(unused: &mut u64, waiter: &Waiter) -> bool {
     unused
         .checked_sub(waiter.hits)
         .map(|rest| *unused = rest)
         .is_some()
 }
 
-impl WaitingRoom {
+impl WaitQueues {
     /// Returns whether the requests that wait only for `row` take at least `left` hits.
     #[must_use]
     pub fn is_spoken_for(&self, row: RowRef, left: u64) -> bool {
         self.shard(row).get(&row).is_some_and(|queue| {
             let front = queue.waiters.iter().take(DECIDING_MAX);
             let deciding = front.filter(|waiter| waiter.is_deciding());
-            queue.certain >= left && queue.certain - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
+            queue.certain_hits >= left && queue.certain_hits - deciding.map(Waiter::certain_hits).sum::<u64>() >= left
         })
     }
 
     /// Enters a request that needs leases, and may still be denied by another limit.
-    pub(crate) fn enter_tentatively(self: &Arc<Self>, short: &[Short]) -> Option<Waiting<'static>> {
-        self.place(short, Room::Shared(Arc::clone(self)), Stay::Tentatively)
+    pub(crate) fn enter_tentative(self: &Arc<Self>, shortfall: &[Shortfall]) -> Option<WaitHandle<'static>> {
+        self.enqueue(shortfall, QueuesRef::Shared(Arc::clone(self)), WaitKind::TentativeLease)
     }
 
     /// Denies the requests for `row`, except for the first and those that fit `hits` with it.
-    pub(crate) fn keep_first(&self, row: RowRef, hits: u64) {
+    pub(crate) fn deny_all_but_first(&self, row: RowRef, hits: u64) {
         let mut ahead = 0;
         self.deny_unless(row, |waiter| {
             let fits = ahead == 0 || ahead + waiter.hits <= hits;
@@ -85,17 +85,17 @@ impl WaitingRoom {
             }
             stays
         });
-        queue.certain -= denied.iter().map(Waiter::certain_hits).sum::<u64>();
+        queue.certain_hits -= denied.iter().map(Waiter::certain_hits).sum::<u64>();
         drop(shard);
         denied.iter().for_each(|waiter| waiter.deny(Some(row)));
     }
 
     /// Returns the demand for `row`, whose lease has `unused` hits.
-    pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> Demand {
-        let mut demand = Demand::default();
+    pub(crate) fn demand(&self, row: RowRef, mut unused: u64) -> LeaseDemand {
+        let mut demand = LeaseDemand::default();
         for waiter in waiters(&self.shard(row), row).filter(|waiter| !waiter.is_deciding()) {
             demand.is_conditional |= !waiter.is_certain;
-            if cover(&mut unused, waiter) {
+            if try_deduct(&mut unused, waiter) {
                 demand.covered += waiter.hits;
             } else {
                 if demand.uncovered == 0 {
@@ -108,13 +108,13 @@ impl WaitingRoom {
         demand
     }
 
-    pub(crate) fn has_announced(&self) -> bool {
-        !self.announced.is_empty()
+    pub(crate) fn has_demand_changes(&self) -> bool {
+        !self.changed_rows.is_empty()
     }
 
     /// Returns the next row whose demand has changed.
-    pub(crate) fn take_announced(&self) -> Option<RowRef> {
-        let row = self.announced.pop()?;
+    pub(crate) fn take_demand_change(&self) -> Option<RowRef> {
+        let row = self.changed_rows.pop()?;
         if let Some(queue) = self.shard(row).get_mut(&row) {
             queue.is_announced = false;
         }
@@ -122,40 +122,40 @@ impl WaitingRoom {
     }
 }
 
-impl Waiting<'_> {
-    /// Lists its rows for [`WaitingRoom::take_announced`]. The caller then wakes replication.
-    pub(crate) fn announce(&self) {
+impl WaitHandle<'_> {
+    /// Lists its rows for [`WaitQueues::take_demand_change`]. The caller then wakes replication.
+    pub(crate) fn announce_demand(&self) {
         for row in &self.rows {
-            if let Some(queue) = self.room.shard(*row).get_mut(row)
+            if let Some(queue) = self.queues.shard(*row).get_mut(row)
                 && !std::mem::replace(&mut queue.is_announced, true)
             {
-                self.room.announced.push(*row);
+                self.queues.changed_rows.push(*row);
             }
         }
     }
 
     /// Returns whether the `unused` hits of a lease suffice for it after the requests in front of it. This must agree with
-    /// [`WaitingRoom::demand`], or the arbiter would wait for it to spend hits that it does not take.
-    pub(crate) fn is_covered(&self, short: &Short, mut unused: u64) -> bool {
-        for waiter in waiters(&self.room.shard(short.row), short.row) {
-            if unused < short.hits {
+    /// [`WaitQueues::demand`], or the arbiter would wait for it to spend hits that it does not take.
+    pub(crate) fn is_covered(&self, shortfall: &Shortfall, mut unused: u64) -> bool {
+        for waiter in waiters(&self.queues.shard(shortfall.row), shortfall.row) {
+            if unused < shortfall.hits {
                 break;
             }
-            if waiter.arrival == self.arrival {
+            if waiter.sequence == self.sequence {
                 return true;
             }
-            cover(&mut unused, waiter);
+            try_deduct(&mut unused, waiter);
         }
         false
     }
 
     /// Marks the request as being decided, or as waiting again.
     pub(crate) fn set_deciding(&self, is_deciding: bool) {
-        self.call.is_deciding.store(is_deciding, SeqCst);
+        self.signal.is_deciding.store(is_deciding, SeqCst);
     }
 
-    /// Returns the row for which [`WaitingRoom::remain`] denied it.
+    /// Returns the row for which [`WaitQueues::remain`] denied it.
     pub(crate) fn denied_by(&self) -> Option<RowRef> {
-        self.call.lock().denied_by
+        self.signal.lock().denied_by
     }
 }

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use weir_rules::RowKey;
 
 use super::{
-    LeaseMessage, Verdict, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
+    LeaseMessage, GrantStatus, decode_confirmations, decode_leases, encode_confirmations, encode_leases,
 };
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::replica::ReplicaId;
 
 /// Builds a JSON object of the named fields of a struct, and of additional entries.
@@ -53,30 +53,30 @@ fn with_row(mut fields: Value, row: &RowKey) -> Value {
 
 /// Returns the name of the message's type, and its fields.
 fn describe_message(message: LeaseMessage) -> (&'static str, Value) {
-    let shape = |shape: Shape| fields!(shape: capacity rate period_millis);
+    let shape = |shape: PoolShape| fields!(shape: capacity rate period_millis);
     let verdict = |verdict| match verdict {
-        Verdict::Partial => json!({ "partial": {} }),
-        Verdict::Complete => json!({ "complete": {} }),
-        Verdict::Exhausted { most } => json!({ "exhausted": { "most": most } }),
-        Verdict::Recall { keep, preempts } => json!({ "recall": { "keep": keep, "preempts": preempts } }),
+        GrantStatus::Partial => json!({ "partial": {} }),
+        GrantStatus::Complete => json!({ "complete": {} }),
+        GrantStatus::Exhausted { most } => json!({ "exhausted": { "most": most } }),
+        GrantStatus::Recall { keep, preempts } => json!({ "recall": { "keep": keep, "preempts": preempts } }),
     };
     match message {
-        LeaseMessage::Report(report) => (
+        LeaseMessage::LeaseReport(report) => (
             "report",
             fields!(report: serial term room count lease covered wanted next_cost has_mixed_costs is_conditional is_request),
         ),
         LeaseMessage::Grant(grant) => (
             "grant",
-            fields!(grant: serial term lease others; "verdict": verdict(grant.verdict)),
+            fields!(grant: serial term lease others; "verdict": verdict(grant.status)),
         ),
         LeaseMessage::PoolReport(report) => (
             "pool_report",
-            fields!(report: serial term round used charged unused granted wanted next_cost nanos_to_full idle_millis
+            fields!(report: serial term round used charged unused granted demand next_cost nanos_to_full idle_millis
                 has_mixed_costs has_queued needs_decision is_closing; "shape": shape(report.shape)),
         ),
         LeaseMessage::PoolGrant(grant) => (
             "pool_grant",
-            fields!(grant: serial term granted charged nanos_to_full others denied_before available may_keep is_closed),
+            fields!(grant: serial term granted charged nanos_to_full used_by_others denied_before available may_keep is_closed),
         ),
         LeaseMessage::PoolRecall(recall) => (
             "pool_recall",

@@ -36,7 +36,7 @@ pub struct ConfirmationFrame {
 }
 
 #[derive(Encode, Decode)]
-struct Wire {
+struct WireConfirmations {
     sender: WireReplica,
     sent_at: u64,
     confirmations: Vec<WireConfirmation>,
@@ -49,7 +49,7 @@ struct WireConfirmation {
     window_millis: u64,
     key: [u8; 16],
     count: u64,
-    heard: Option<u64>,
+    acknowledged: Option<u64>,
 }
 
 /// Whether `bytes` are a frame of this kind.
@@ -69,10 +69,10 @@ pub fn encode_confirmations(frame: &ConfirmationFrame) -> Vec<u8> {
             window_millis: window.end.0.saturating_sub(window.start.0),
             key: key.0.to_le_bytes(),
             count: confirmation.count,
-            heard: confirmation.heard,
+            acknowledged: confirmation.heard,
         }
     };
-    let frame = Wire {
+    let frame = WireConfirmations {
         sender: wire::replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
         confirmations: frame.confirmations.iter().map(to_wire).collect(),
@@ -91,22 +91,22 @@ pub fn decode_confirmations(bytes: &[u8]) -> Result<ConfirmationFrame, FrameErro
     if version != FRAME_VERSION_CONFIRMATIONS {
         return Err(FrameError::Version(version));
     }
-    let frame: Wire = wire::read(rest)?;
+    let frame: WireConfirmations = wire::read(rest)?;
     if frame.confirmations.is_empty() {
         return Err(FrameError::Bounds("no confirmation"));
     }
     let from_wire = |wire: &WireConfirmation| {
-        if wire.count.max(wire.heard.unwrap_or(0)) > COUNT_MAX {
+        if wire.count.max(wire.acknowledged.unwrap_or(0)) > COUNT_MAX {
             return Err(FrameError::Bounds("count"));
         }
         Ok(Confirmation {
             key: RowKey {
                 rule: RuleId(u64::from_le_bytes(wire.rule)),
-                window: wire::window_checked(wire.window_start, wire.window_millis)?,
+                window: wire::check_window(wire.window_start, wire.window_millis)?,
                 key: KeyHash(u128::from_le_bytes(wire.key)),
             },
             count: wire.count,
-            heard: wire.heard,
+            heard: wire.acknowledged,
         })
     };
     Ok(ConfirmationFrame {

@@ -5,7 +5,7 @@ use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis};
 
 use super::wire::{self, WireReplica};
 use super::{COUNT_MAX, FRAME_VERSION_LEASES, FrameError, WINDOW_MILLIS_MAX};
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::lease::pool::{PoolGrant, PoolRecall, PoolReport, Refunds};
 use crate::replica::ReplicaId;
 
@@ -15,7 +15,7 @@ pub(crate) const LEASE_HEADER_BYTES_MAX: usize = 2 * 10 + 3;
 
 /// The state of one row on a node, sent to an arbiter. All counts are cumulative for the window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
-pub(crate) struct Report {
+pub(crate) struct LeaseReport {
     /// Increases with every report of the node. The newest report wins.
     pub(crate) serial: u64,
     /// Increases whenever the node lowers its lease. It ignores grants for an earlier term.
@@ -51,12 +51,12 @@ pub(crate) struct LeaseGrant {
     pub(crate) lease: u64,
     /// The hits that other nodes have admitted or are certain to admit.
     pub(crate) others: u64,
-    pub(crate) verdict: Verdict,
+    pub(crate) status: GrantStatus,
 }
 
 /// The state of a request for a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
-pub(crate) enum Verdict {
+pub(crate) enum GrantStatus {
     /// It is served in part, and the arbiter is recalling other leases for the rest.
     Partial,
     /// It is served.
@@ -71,7 +71,7 @@ pub(crate) enum Verdict {
 /// One message about a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) enum LeaseMessage {
-    Report(Report),
+    LeaseReport(LeaseReport),
     Grant(LeaseGrant),
     PoolReport(PoolReport),
     PoolGrant(PoolGrant),
@@ -90,7 +90,7 @@ impl LeaseMessage {
     pub(crate) fn is_request(&self) -> bool {
         matches!(
             self,
-            Self::Report(Report { is_request: true, .. }) | Self::PoolReport(_)
+            Self::LeaseReport(LeaseReport { is_request: true, .. }) | Self::PoolReport(_)
         )
     }
 
@@ -98,7 +98,7 @@ impl LeaseMessage {
         matches!(
             self,
             Self::Grant(LeaseGrant {
-                verdict: Verdict::Recall { .. },
+                status: GrantStatus::Recall { .. },
                 ..
             }) | Self::PoolRecall(_)
         )
@@ -107,7 +107,7 @@ impl LeaseMessage {
 
 /// The sender's ability to serve leases, stated in the first byte of the padding. Version 0.3.0 neither sets nor reads it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub(crate) enum NodeCondition {
     #[default]
     Ready = 1,
     /// It has recently stalled or lagged, so other nodes arbitrate.
@@ -119,9 +119,9 @@ pub(crate) enum Condition {
 /// The rule by which the sender's members imply the arbiters, stated in the second byte of the padding. Zero, or no byte, is the
 /// default: one group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Layout(u8);
+pub(crate) struct ArbiterLayout(u8);
 
-impl Layout {
+impl ArbiterLayout {
     const LEGACY: u8 = 0x80;
 
     /// The bound on members keeps `groups` below the 128 that it can state. A legacy layout is greater than all others.
@@ -150,15 +150,15 @@ pub(crate) struct LeaseFrame {
     /// The timestamp of a probe of the receiver.
     pub(crate) echo: Option<u64>,
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
-    pub(crate) condition: Option<Condition>,
+    pub(crate) condition: Option<NodeCondition>,
     /// Only with a condition.
-    pub(crate) layout: Layout,
+    pub(crate) layout: ArbiterLayout,
     /// Bytes that test whether the path carries large datagrams.
     pub(crate) padding: usize,
 }
 
 #[derive(Encode, Decode)]
-struct Wire {
+struct WireLeaseFrame {
     sender: WireReplica,
     sent_at: u64,
     probe: Option<u64>,
@@ -193,9 +193,9 @@ impl WireMessage {
         }
     }
 
-    fn checked(&self) -> Result<(RowKey, LeaseMessage), FrameError> {
+    fn validate(&self) -> Result<(RowKey, LeaseMessage), FrameError> {
         let is_valid = match self.message {
-            LeaseMessage::Report(report) => {
+            LeaseMessage::LeaseReport(report) => {
                 let is_ordered =
                     report.count <= report.covered && report.covered <= report.lease.min(report.wanted);
                 is_ordered
@@ -207,9 +207,9 @@ impl WireMessage {
                         <= COUNT_MAX
             }
             LeaseMessage::Grant(grant) => {
-                let amount = match grant.verdict {
-                    Verdict::Partial | Verdict::Complete => 0,
-                    Verdict::Exhausted { most: amount } | Verdict::Recall { keep: amount, .. } => amount,
+                let amount = match grant.status {
+                    GrantStatus::Partial | GrantStatus::Complete => 0,
+                    GrantStatus::Exhausted { most: amount } | GrantStatus::Recall { keep: amount, .. } => amount,
                 };
                 grant.lease.max(grant.others).max(amount) <= COUNT_MAX
             }
@@ -222,7 +222,7 @@ impl WireMessage {
                 is_valid_shape(report.shape)
                     && report.granted <= POOL_GRANTED_MAX
                     && report.used.cast_unsigned() <= used_max
-                    && report.unused.max(report.wanted).max(report.next_cost) <= POOL_AMOUNT_MAX
+                    && report.unused.max(report.demand).max(report.next_cost) <= POOL_AMOUNT_MAX
             }
             LeaseMessage::PoolGrant(grant) => grant.granted <= POOL_GRANTED_MAX,
             LeaseMessage::PoolRecall(recall) => is_valid_shape(recall.shape),
@@ -232,7 +232,7 @@ impl WireMessage {
         }
         let row = RowKey {
             rule: RuleId(u64::from_le_bytes(self.rule)),
-            window: wire::window_checked(self.window_start, self.window_millis)?,
+            window: wire::check_window(self.window_start, self.window_millis)?,
             key: KeyHash(u128::from_le_bytes(self.key)),
         };
         Ok((row, self.message))
@@ -244,7 +244,7 @@ const POOL_AMOUNT_MAX: u64 = 1 << 46;
 /// The grants of one term: billions of requests of the largest cost, and far from overflow.
 const POOL_GRANTED_MAX: u64 = 1 << 62;
 
-fn is_valid_shape(shape: Shape) -> bool {
+fn is_valid_shape(shape: PoolShape) -> bool {
     let periods = if shape.is_bucket() {
         1..=WINDOW_MILLIS_MAX
     } else {
@@ -297,7 +297,7 @@ fn encode_padding(frame: &LeaseFrame) -> Vec<u8> {
         });
         let refunds: Vec<WireRefunds> = refunds.collect();
         padding.push(condition as u8);
-        if frame.layout != Layout::default() || !refunds.is_empty() {
+        if frame.layout != ArbiterLayout::default() || !refunds.is_empty() {
             padding.push(frame.layout.0);
         }
         if !refunds.is_empty() {
@@ -335,7 +335,7 @@ fn decode_refunds(padding: &[u8], frame: &mut LeaseFrame) -> Result<(), FrameErr
 
 pub(crate) fn encode_leases(frame: &LeaseFrame) -> Vec<u8> {
     let (messages, padding) = (frame.messages.iter(), encode_padding(frame));
-    let frame = Wire {
+    let frame = WireLeaseFrame {
         sender: wire::replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
         probe: frame.probe,
@@ -355,7 +355,7 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
     if version != FRAME_VERSION_LEASES {
         return Err(FrameError::Version(version));
     }
-    let frame: Wire = wire::read(rest)?;
+    let frame: WireLeaseFrame = wire::read(rest)?;
     let mut decoded = LeaseFrame {
         sender: wire::replica_from_wire(&frame.sender)?,
         sent_at: UnixMillis(frame.sent_at),
@@ -364,15 +364,15 @@ pub(crate) fn decode_leases(bytes: &[u8]) -> Result<LeaseFrame, FrameError> {
         messages: frame
             .messages
             .iter()
-            .map(WireMessage::checked)
+            .map(WireMessage::validate)
             .collect::<Result<_, _>>()?,
         condition: match frame.padding.first() {
-            Some(1) => Some(Condition::Ready),
-            Some(2) => Some(Condition::Recovering),
-            Some(3) => Some(Condition::Lagging),
+            Some(1) => Some(NodeCondition::Ready),
+            Some(2) => Some(NodeCondition::Recovering),
+            Some(3) => Some(NodeCondition::Lagging),
             _ => None,
         },
-        layout: Layout(frame.padding.get(1).copied().unwrap_or(0)),
+        layout: ArbiterLayout(frame.padding.get(1).copied().unwrap_or(0)),
         padding: frame.padding.len(),
     };
     decode_refunds(&frame.padding, &mut decoded)?;
@@ -408,7 +408,7 @@ mod tests {
             echo: None,
             messages,
             condition: None,
-            layout: Layout::default(),
+            layout: ArbiterLayout::default(),
             padding: 0,
         }
     }
@@ -423,15 +423,15 @@ mod tests {
                 counts.sort_unstable();
                 let [count, lease, most] = counts;
                 let verdict = match kind {
-                    0 => Verdict::Partial,
-                    1 => Verdict::Complete,
-                    2 => Verdict::Exhausted { most },
-                    3 => Verdict::Recall {
+                    0 => GrantStatus::Partial,
+                    1 => GrantStatus::Complete,
+                    2 => GrantStatus::Exhausted { most },
+                    3 => GrantStatus::Recall {
                         keep: most,
                         preempts: true,
                     },
                     _ => {
-                        return LeaseMessage::Report(Report {
+                        return LeaseMessage::LeaseReport(LeaseReport {
                             serial,
                             term,
                             room: most,
@@ -451,14 +451,14 @@ mod tests {
                     term,
                     lease,
                     others: count,
-                    verdict,
+                    status: verdict,
                 })
             })
     }
 
     #[test]
     fn the_encoding_is_the_one_in_the_protocol_specification() {
-        let report = Report {
+        let report = LeaseReport {
             serial: 3,
             term: 2,
             room: 50,
@@ -476,7 +476,7 @@ mod tests {
             term: 2,
             lease: 8,
             others: 30,
-            verdict: Verdict::Recall {
+            status: GrantStatus::Recall {
                 keep: 1,
                 preempts: false,
             },
@@ -491,7 +491,7 @@ mod tests {
             &[0],
         ];
         let messages = vec![
-            (ROW, LeaseMessage::Report(report)),
+            (ROW, LeaseMessage::LeaseReport(report)),
             (ROW, LeaseMessage::Grant(grant)),
         ];
         assert_eq!(encode_leases(&frame(messages)), expected.concat());
@@ -501,14 +501,14 @@ mod tests {
     fn refunds_follow_in_the_padding_and_leave_the_messages_unchanged() {
         let with = |refunds| {
             let report = |refunds| PoolReport {
-                shape: Shape::slots(1),
+                shape: PoolShape::slots(1),
                 refunds,
                 ..PoolReport::default()
             };
             let reports =
                 [Refunds::default(), refunds].map(|refunds| (ROW, LeaseMessage::PoolReport(report(refunds))));
             LeaseFrame {
-                condition: Some(Condition::Ready),
+                condition: Some(NodeCondition::Ready),
                 ..frame(reports.to_vec())
             }
         };
@@ -533,13 +533,13 @@ mod tests {
     #[test]
     fn the_condition_and_the_layout_are_the_first_bytes_of_the_padding() {
         for (padding, layout, tail) in [
-            (0, Layout::new(1, false), &[1, 3][..]),
-            (3, Layout::new(1, false), &[3, 3, 0, 0]),
-            (0, Layout::new(2, false), &[2, 3, 1]),
-            (3, Layout::new(500, false), &[3, 3, 0x7f, 0]),
-            (0, Layout::new(3, true), &[2, 3, 0x82]),
+            (0, ArbiterLayout::new(1, false), &[1, 3][..]),
+            (3, ArbiterLayout::new(1, false), &[3, 3, 0, 0]),
+            (0, ArbiterLayout::new(2, false), &[2, 3, 1]),
+            (3, ArbiterLayout::new(500, false), &[3, 3, 0x7f, 0]),
+            (0, ArbiterLayout::new(3, true), &[2, 3, 0x82]),
         ] {
-            let condition = Some(Condition::Lagging);
+            let condition = Some(NodeCondition::Lagging);
             let bytes = encode_leases(&LeaseFrame {
                 condition,
                 layout,
@@ -554,19 +554,19 @@ mod tests {
 
     #[test]
     fn a_report_that_contradicts_itself_or_is_too_large_is_rejected() {
-        let valid = Report {
+        let valid = LeaseReport {
             count: 1,
             covered: 2,
             lease: 2,
             wanted: COUNT_MAX,
-            ..Report::default()
+            ..LeaseReport::default()
         };
         let decodes =
-            |report| decode_leases(&encode_leases(&frame(vec![(ROW, LeaseMessage::Report(report))]))).is_ok();
+            |report| decode_leases(&encode_leases(&frame(vec![(ROW, LeaseMessage::LeaseReport(report))]))).is_ok();
         assert!(decodes(valid));
-        assert!(!decodes(Report { count: 3, ..valid }));
-        assert!(!decodes(Report { lease: 1, ..valid }));
-        assert!(!decodes(Report {
+        assert!(!decodes(LeaseReport { count: 3, ..valid }));
+        assert!(!decodes(LeaseReport { lease: 1, ..valid }));
+        assert!(!decodes(LeaseReport {
             wanted: COUNT_MAX + 1,
             ..valid
         }));

@@ -17,7 +17,7 @@ use bincode::{Decode, Encode};
 use thiserror::Error;
 use weir_rules::{RowKey, UnixMillis};
 
-use crate::bounded::{Answer, Ask};
+use crate::bounded::{TokenReply, TokenRequest};
 use crate::replica::ReplicaId;
 
 pub use confirmation::{
@@ -25,7 +25,7 @@ pub use confirmation::{
     decode_confirmations, encode_confirmations, has_confirmations,
 };
 pub(crate) use lease::{
-    Condition, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseGrant, LeaseMessage, Report, Verdict,
+    NodeCondition, LEASE_HEADER_BYTES_MAX, ArbiterLayout, LeaseFrame, LeaseGrant, LeaseMessage, LeaseReport, GrantStatus,
     decode_leases, encode_leases, lease_message_bytes,
 };
 pub use lease::{describe_leases, has_leases};
@@ -38,7 +38,7 @@ pub use weir_rules::{FRAME_VERSION_LEASES, FRAME_VERSION_MIN, FRAME_VERSION_NEWE
 pub const FRAME_VERSION: u8 = 3;
 
 /// The first version in which rights to bounded rows move: grants and transfers.
-pub const FRAME_VERSION_RIGHTS: u8 = 3;
+pub const FRAME_VERSION_TOKENS: u8 = 3;
 
 /// Most bytes that a frame may take once it is decoded; as many as fit a UDP datagram.
 pub const FRAME_BYTES_MAX: usize = 65_536;
@@ -72,7 +72,7 @@ pub struct Interval {
 
 /// A stretch that was received beyond a claim, and how far the log must be held for it to count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
-pub struct Received {
+pub struct ReceivedInterval {
     /// The stretch.
     pub interval: Interval,
     /// See [`Delta::complete_at`].
@@ -156,9 +156,9 @@ pub struct Transfer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransferKind {
     /// The sender wants rights of the receiver.
-    Ask(Ask),
+    Ask(TokenRequest),
     /// What the sender has granted to the receiver, and whether anything is left.
-    Answer(Answer),
+    Answer(TokenReply),
 }
 
 /// What a replica holds of each log, one page of it.
@@ -183,7 +183,7 @@ pub struct DigestEntry {
     /// Everything up to here is held.
     pub confirmed: Version,
     /// Stretches beyond that were received too. Whoever can give all that one asks for may skip it.
-    pub received: Vec<Received>,
+    pub received: Vec<ReceivedInterval>,
 }
 
 /// Why bytes are no frame. Nothing was changed by them.

@@ -33,8 +33,8 @@ pub fn group_bytes(subject: Option<&ReplicaId>) -> usize {
 
 /// Bytes of one row at its exact width.
 #[must_use]
-pub fn row_bytes(ahead: u64, count: u64) -> usize {
-    16 + varint_bytes(ahead) + varint_bytes(count)
+pub fn row_bytes(version_offset: u64, count: u64) -> usize {
+    16 + varint_bytes(version_offset) + varint_bytes(count)
 }
 
 /// Most bytes that a row's grants add to it.

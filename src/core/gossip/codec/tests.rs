@@ -78,10 +78,10 @@ fn grants() -> impl Strategy<Value = Vec<Grant>> {
 fn transfers() -> impl Strategy<Value = Transfer> {
     let ask = (0..=COUNT_MAX, 0..=COUNT_MAX, 0..=COUNT_MAX).prop_map(|(a, b, need)| {
         let (held, target) = (a.min(b), a.max(b));
-        TransferKind::Ask(Ask { held, target, need })
+        TransferKind::Ask(TokenRequest { held, target, need })
     });
     let answer = (0..=COUNT_MAX, any::<bool>())
-        .prop_map(|(granted, empty)| TransferKind::Answer(Answer { granted, empty }));
+        .prop_map(|(granted, empty)| TransferKind::Answer(TokenReply { granted, empty }));
     let kind = prop_oneof![ask, answer];
     (any::<u64>(), windows(), any::<u128>(), kind).prop_map(|(rule, window, key, kind)| Transfer {
         key: RowKey {
@@ -116,7 +116,7 @@ fn digests() -> impl Strategy<Value = Digest> {
                     confirmed,
                     received: received
                         .into_iter()
-                        .map(|(after, len)| Received {
+                        .map(|(after, len)| ReceivedInterval {
                             interval: Interval {
                                 after,
                                 to: after + len,
@@ -152,7 +152,7 @@ proptest! {
                 (Some(old), _) => prop_assert_eq!(decode(&old).expect("decodes"), without_grants(&frame)),
                 (None, Body::Deltas(deltas)) => prop_assert!(version == 1 && deltas.len() > 1),
                 (None, Body::Digest(_)) => prop_assert!(false, "every version has digests"),
-                (None, Body::Transfers(_)) => prop_assert!(version < FRAME_VERSION_RIGHTS),
+                (None, Body::Transfers(_)) => prop_assert!(version < FRAME_VERSION_TOKENS),
             }
         }
         let row = |row: &DeltaRow, after| {
@@ -255,7 +255,7 @@ fn rows_that_claim_one_version_read_back_as_they_were_read() {
 }
 
 /// A frame of one row with these grants, encoded as they are.
-fn granting(grants: &[(u64, u64)]) -> Result<Frame, FrameError> {
+fn decode_with_grants(grants: &[(u64, u64)]) -> Result<Frame, FrameError> {
     let mut frame = delta_of_three_rows([5, 9]);
     if let Body::Deltas(deltas) = &mut frame.body {
         let grants = grants.iter().map(|(taker, hits)| Grant {
@@ -269,17 +269,17 @@ fn granting(grants: &[(u64, u64)]) -> Result<Frame, FrameError> {
 
 #[test]
 fn grants_out_of_order_out_of_bounds_or_to_too_many_are_refused() {
-    let refused = |grants: &[(u64, u64)]| match granting(grants) {
+    let refused = |grants: &[(u64, u64)]| match decode_with_grants(grants) {
         Err(FrameError::Bounds(reason)) => reason,
         other => panic!("{other:?}"),
     };
-    granting(&[(1, 1), (2, COUNT_MAX)]).expect("in order");
+    decode_with_grants(&[(1, 1), (2, COUNT_MAX)]).expect("in order");
     assert_eq!(refused(&[(2, 1), (1, 1)]), "grants not sorted");
     assert_eq!(refused(&[(2, 1), (2, 1)]), "grants not sorted");
     assert_eq!(refused(&[(1, 0)]), "count");
     assert_eq!(refused(&[(1, COUNT_MAX + 1)]), "count");
     let takers: Vec<_> = (0..=GRANTS_MAX as u64).map(|taker| (taker, 1)).collect();
-    granting(&takers[1..]).expect("as many as there may be");
+    decode_with_grants(&takers[1..]).expect("as many as there may be");
     assert_eq!(refused(&takers), "takers of a row");
 }
 
@@ -294,8 +294,8 @@ fn transfers_out_of_bounds_are_refused() {
         frame.body = Body::Transfers(vec![Transfer { key, kind }]);
         decode(&encode(&frame))
     };
-    let ask = |held, target, need| read(TransferKind::Ask(Ask { held, target, need }));
-    let answer = |granted| read(TransferKind::Answer(Answer { granted, empty: true }));
+    let ask = |held, target, need| read(TransferKind::Ask(TokenRequest { held, target, need }));
+    let answer = |granted| read(TransferKind::Answer(TokenReply { granted, empty: true }));
     ask(0, 0, 0).expect("an ask for nothing");
     ask(COUNT_MAX, COUNT_MAX, COUNT_MAX).expect("at the bound");
     answer(COUNT_MAX).expect("at the bound");
@@ -330,8 +330,8 @@ fn a_hostile_length_is_refused_without_an_allocation() {
 }
 
 /// As many of `part` as `size` lets into the largest frame that is sent.
-fn as_many_as_fit<T: Clone>(part: &T, around: usize, size: usize) -> Vec<T> {
-    vec![part.clone(); (FRAME_BYTES_SENT_MAX - around) / size]
+fn as_many_as_fit<T: Clone>(part: &T, overhead: usize, size: usize) -> Vec<T> {
+    vec![part.clone(); (FRAME_BYTES_SENT_MAX - overhead) / size]
 }
 
 #[test]
@@ -344,7 +344,7 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
     let Body::Deltas(deltas) = body else {
         panic!("a delta")
     };
-    let around = frame_bytes(&sender);
+    let overhead = frame_bytes(&sender);
     let delta = |rows: Vec<DeltaRow>| Delta {
         rows,
         ..deltas[0].clone()
@@ -356,7 +356,7 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
     // Each with another rule is a group of its own.
     let alone = as_many_as_fit(
         &row,
-        around + delta_bytes(&sender),
+        overhead + delta_bytes(&sender),
         row_bytes(1, 1) + group_bytes(None),
     );
     let alone = (0..).zip(alone).map(|(rule, mut row)| {
@@ -366,11 +366,11 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
     let grants: Vec<_> = (1..=GRANTS_MAX as u64)
         .map(|taker| Grant { taker, hits: 1 })
         .collect();
-    let granting = DeltaRow {
+    let decode_with_grants = DeltaRow {
         grants,
         ..row.clone()
     };
-    let granting_bytes = row_bytes(1, 1) + grants_bytes(&granting.grants);
+    let granting_bytes = row_bytes(1, 1) + grants_bytes(&decode_with_grants.grants);
     let entry = DigestEntry {
         log: sender.clone(),
         confirmed: 1,
@@ -383,22 +383,22 @@ fn the_largest_frame_that_is_sent_decodes_whatever_it_is_full_of() {
     });
     let transfer = Transfer {
         key: row.key,
-        kind: TransferKind::Answer(Answer {
+        kind: TransferKind::Answer(TokenReply {
             granted: 1,
             empty: false,
         }),
     };
-    let one = around + delta_bytes(&sender);
+    let one = overhead + delta_bytes(&sender);
     let bodies = [
         Body::Deltas(vec![delta(as_many_as_fit(&row, one, row_bytes(1, 1)))]),
         Body::Deltas(vec![delta(alone.collect())]),
-        Body::Deltas(vec![delta(as_many_as_fit(&granting, one, granting_bytes))]),
-        Body::Deltas(as_many_as_fit(&delta(Vec::new()), around, delta_bytes(&sender))),
+        Body::Deltas(vec![delta(as_many_as_fit(&decode_with_grants, one, granting_bytes))]),
+        Body::Deltas(as_many_as_fit(&delta(Vec::new()), overhead, delta_bytes(&sender))),
         Body::Digest(Digest {
             entries: entries.collect(),
             ..Digest::default()
         }),
-        Body::Transfers(as_many_as_fit(&transfer, around, transfer_bytes(&transfer))),
+        Body::Transfers(as_many_as_fit(&transfer, overhead, transfer_bytes(&transfer))),
     ];
     for (place, body) in bodies.into_iter().enumerate() {
         let frame = Frame {

@@ -6,9 +6,9 @@ use weir_rules::{KeyHash, RowKey, RuleId, UnixMillis, Window};
 
 use super::{
     Body, COUNT_MAX, Delta, DeltaRow, Digest, DigestEntry, FRAME_BYTES_MAX, Frame, FrameError, GRANTS_MAX,
-    Grant, Interval, Received, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
+    Grant, Interval, ReceivedInterval, Transfer, TransferKind, VERSION_MAX, Version, WINDOW_MILLIS_MAX,
 };
-use crate::bounded::{Answer, Ask};
+use crate::bounded::{TokenReply, TokenRequest};
 use crate::replica::{Generation, ReplicaId};
 
 type WireConfig = Configuration<LittleEndian, Varint, Limit<FRAME_BYTES_MAX>>;
@@ -44,7 +44,7 @@ pub(super) enum BodyV2 {
 
 #[derive(Encode, Decode)]
 pub(super) enum BodyV3 {
-    Deltas(Vec<WireDelta<GrantingGroup>>),
+    Deltas(Vec<WireDelta<WireGroupV3>>),
     Digest(WireDigest),
     Transfers(Vec<WireTransfer>),
 }
@@ -70,25 +70,25 @@ pub(super) struct WireGroup {
 #[derive(Encode, Decode)]
 struct WireRow {
     key: [u8; 16],
-    ahead: u64,
+    version_offset: u64,
     count: u64,
 }
 
 /// A group of version 3: the rows, and what their subject granted of them.
 #[derive(Encode, Decode)]
-pub(super) struct GrantingGroup {
+pub(super) struct WireGroupV3 {
     group: WireGroup,
     grants: Vec<WireGrant>,
 }
 
 #[derive(Encode, Decode)]
 struct WireGrant {
-    row: u32,
-    taker: u64,
+    row_index: u32,
+    recipient: u64,
     hits: u64,
 }
 
-impl From<WireGroup> for GrantingGroup {
+impl From<WireGroup> for WireGroupV3 {
     fn from(group: WireGroup) -> Self {
         Self {
             group,
@@ -97,9 +97,9 @@ impl From<WireGroup> for GrantingGroup {
     }
 }
 
-impl From<GrantingGroup> for WireGroup {
-    fn from(granting: GrantingGroup) -> Self {
-        granting.group
+impl From<WireGroupV3> for WireGroup {
+    fn from(v3: WireGroupV3) -> Self {
+        v3.group
     }
 }
 
@@ -109,13 +109,13 @@ pub(super) struct WireTransfer {
     window_start: u64,
     window_millis: u64,
     key: [u8; 16],
-    kind: WireKind,
+    kind: WireTransferKind,
 }
 
 #[derive(Encode, Decode)]
-enum WireKind {
-    Ask { held: u64, target: u64, need: u64 },
-    Answer { granted: u64, empty: bool },
+enum WireTransferKind {
+    Request { held: u64, target: u64, need: u64 },
+    Reply { granted: u64, empty: bool },
 }
 
 #[derive(Encode, Decode)]
@@ -123,14 +123,14 @@ pub(super) struct WireDigest {
     wants_reply: bool,
     above: Option<WireReplica>,
     up_to: Option<WireReplica>,
-    entries: Vec<WireEntry>,
+    entries: Vec<WireDigestEntry>,
 }
 
 #[derive(Encode, Decode)]
-struct WireEntry {
+struct WireDigestEntry {
     log: WireReplica,
     confirmed: u64,
-    received: Vec<Received>,
+    received: Vec<ReceivedInterval>,
 }
 
 /// Appends the bytes of `wire`.
@@ -164,7 +164,7 @@ pub(super) fn to_v1(frame: &Frame) -> Option<WireFrame<BodyV1>> {
         Body::Digest(digest) => BodyV1::Digest(digest_to_wire(digest)),
         Body::Transfers(_) => return None,
     };
-    Some(around(frame, body))
+    Some(wrap_body(frame, body))
 }
 
 /// Version 2, unless `frame` moves rights.
@@ -174,7 +174,7 @@ pub(super) fn to_v2(frame: &Frame) -> Option<WireFrame<BodyV2>> {
         Body::Digest(digest) => BodyV2::Digest(digest_to_wire(digest)),
         Body::Transfers(_) => return None,
     };
-    Some(around(frame, body))
+    Some(wrap_body(frame, body))
 }
 
 /// Version 3.
@@ -184,12 +184,12 @@ pub(super) fn to_v3(frame: &Frame) -> WireFrame<BodyV3> {
         Body::Digest(digest) => BodyV3::Digest(digest_to_wire(digest)),
         Body::Transfers(transfers) => BodyV3::Transfers(transfers.iter().map(transfer_to_wire).collect()),
     };
-    around(frame, body)
+    wrap_body(frame, body)
 }
 
 /// Checks a frame of version 1.
 pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
-    checked(wire, |body, sender| {
+    check_frame(wire, |body, sender| {
         Ok(match body {
             BodyV1::Delta(delta) => Body::Deltas(vec![delta_from_wire(delta, sender)?]),
             BodyV1::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -199,7 +199,7 @@ pub(super) fn from_v1(wire: WireFrame<BodyV1>) -> Result<Frame, FrameError> {
 
 /// Checks a frame of version 2.
 pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
-    checked(wire, |body, sender| {
+    check_frame(wire, |body, sender| {
         Ok(match body {
             BodyV2::Deltas(deltas) => deltas_from_wire(deltas, sender)?,
             BodyV2::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -209,7 +209,7 @@ pub(super) fn from_v2(wire: WireFrame<BodyV2>) -> Result<Frame, FrameError> {
 
 /// Checks a frame of version 3.
 pub(super) fn from_v3(wire: WireFrame<BodyV3>) -> Result<Frame, FrameError> {
-    checked(wire, |body, sender| {
+    check_frame(wire, |body, sender| {
         Ok(match body {
             BodyV3::Deltas(deltas) => deltas_from_wire(deltas, sender)?,
             BodyV3::Digest(digest) => Body::Digest(digest_from_wire(digest)?),
@@ -224,7 +224,7 @@ pub(super) fn from_v3(wire: WireFrame<BodyV3>) -> Result<Frame, FrameError> {
     })
 }
 
-fn around<B>(frame: &Frame, body: B) -> WireFrame<B> {
+fn wrap_body<B>(frame: &Frame, body: B) -> WireFrame<B> {
     WireFrame {
         sender: replica_to_wire(&frame.sender),
         sent_at: frame.sent_at.0,
@@ -232,7 +232,7 @@ fn around<B>(frame: &Frame, body: B) -> WireFrame<B> {
     }
 }
 
-fn checked<B>(
+fn check_frame<B>(
     wire: WireFrame<B>,
     check: impl FnOnce(B, &ReplicaId) -> Result<Body, FrameError>,
 ) -> Result<Frame, FrameError> {
@@ -254,40 +254,40 @@ fn digest_to_wire(digest: &Digest) -> WireDigest {
     }
 }
 
-fn deltas_to_wire<G: From<GrantingGroup>>(deltas: &[Delta], sender: &ReplicaId) -> Vec<WireDelta<G>> {
+fn deltas_to_wire<G: From<WireGroupV3>>(deltas: &[Delta], sender: &ReplicaId) -> Vec<WireDelta<G>> {
     deltas.iter().map(|delta| delta_to_wire(delta, sender)).collect()
 }
 
 /// A group in the making: what its rows have in common, and they.
-struct Gathered<'a> {
-    of: (Option<&'a ReplicaId>, RuleId, Window),
+struct GroupBuilder<'a> {
+    header: (Option<&'a ReplicaId>, RuleId, Window),
     rows: Vec<WireRow>,
     grants: Vec<WireGrant>,
 }
 
-fn delta_to_wire<G: From<GrantingGroup>>(delta: &Delta, sender: &ReplicaId) -> WireDelta<G> {
-    let mut groups: Vec<Gathered<'_>> = Vec::new();
+fn delta_to_wire<G: From<WireGroupV3>>(delta: &Delta, sender: &ReplicaId) -> WireDelta<G> {
+    let mut groups: Vec<GroupBuilder<'_>> = Vec::new();
     for row in &delta.rows {
         let wire = WireRow {
             key: row.key.key.0.to_le_bytes(),
-            ahead: row.version.saturating_sub(delta.interval.after),
+            version_offset: row.version.saturating_sub(delta.interval.after),
             count: row.count,
         };
-        let of = (row.subject.as_ref(), row.key.rule, row.key.window);
-        let at = groups.iter().position(|group| group.of == of).unwrap_or_else(|| {
-            groups.push(Gathered {
-                of,
+        let header = (row.subject.as_ref(), row.key.rule, row.key.window);
+        let at = groups.iter().position(|group| group.header == header).unwrap_or_else(|| {
+            groups.push(GroupBuilder {
+                header,
                 rows: Vec::new(),
                 grants: Vec::new(),
             });
             groups.len() - 1
         });
-        let Gathered { rows, grants, .. } = &mut groups[at];
+        let GroupBuilder { rows, grants, .. } = &mut groups[at];
         let index = u32::try_from(rows.len()).expect("a frame holds fewer rows");
         rows.push(wire);
         grants.extend(row.grants.iter().map(|grant| WireGrant {
-            row: index,
-            taker: grant.taker,
+            row_index: index,
+            recipient: grant.taker,
             hits: grant.hits,
         }));
     }
@@ -298,8 +298,8 @@ fn delta_to_wire<G: From<GrantingGroup>>(delta: &Delta, sender: &ReplicaId) -> W
         paused: delta.paused,
         groups: groups
             .into_iter()
-            .map(|Gathered { of, rows, grants }| {
-                let (subject, rule, window) = of;
+            .map(|GroupBuilder { header, rows, grants }| {
+                let (subject, rule, window) = header;
                 let group = WireGroup {
                     subject: subject.map(replica_to_wire),
                     rule: rule.0.to_le_bytes(),
@@ -307,7 +307,7 @@ fn delta_to_wire<G: From<GrantingGroup>>(delta: &Delta, sender: &ReplicaId) -> W
                     window_millis: window.end.0.saturating_sub(window.start.0),
                     rows,
                 };
-                GrantingGroup { group, grants }.into()
+                WireGroupV3 { group, grants }.into()
             })
             .collect(),
     }
@@ -321,14 +321,14 @@ fn transfer_to_wire(transfer: &Transfer) -> WireTransfer {
         window_millis: window.end.0.saturating_sub(window.start.0),
         key: key.0.to_le_bytes(),
         kind: match transfer.kind {
-            TransferKind::Ask(Ask { held, target, need }) => WireKind::Ask { held, target, need },
-            TransferKind::Answer(Answer { granted, empty }) => WireKind::Answer { granted, empty },
+            TransferKind::Ask(TokenRequest { held, target, need }) => WireTransferKind::Request { held, target, need },
+            TransferKind::Answer(TokenReply { granted, empty }) => WireTransferKind::Reply { granted, empty },
         },
     }
 }
 
-fn entry_to_wire(entry: &DigestEntry) -> WireEntry {
-    WireEntry {
+fn entry_to_wire(entry: &DigestEntry) -> WireDigestEntry {
+    WireDigestEntry {
         log: replica_to_wire(&entry.log),
         confirmed: entry.confirmed,
         received: entry.received.clone(),
@@ -342,7 +342,7 @@ pub(super) fn replica_to_wire(replica: &ReplicaId) -> WireReplica {
     }
 }
 
-fn deltas_from_wire<G: Into<GrantingGroup>>(
+fn deltas_from_wire<G: Into<WireGroupV3>>(
     deltas: Vec<WireDelta<G>>,
     sender: &ReplicaId,
 ) -> Result<Body, FrameError> {
@@ -353,25 +353,25 @@ fn deltas_from_wire<G: Into<GrantingGroup>>(
     deltas.collect::<Result<_, _>>().map(Body::Deltas)
 }
 
-fn delta_from_wire<G: Into<GrantingGroup>>(
+fn delta_from_wire<G: Into<WireGroupV3>>(
     wire: WireDelta<G>,
     sender: &ReplicaId,
 ) -> Result<Delta, FrameError> {
-    let interval = interval_checked(wire.interval)?;
+    let interval = check_interval(wire.interval)?;
     if wire.complete_at < interval.to {
         return Err(FrameError::Bounds("complete before its own end"));
     }
-    let groups: Vec<GrantingGroup> = wire.groups.into_iter().map(Into::into).collect();
-    let mut rows = Vec::with_capacity(groups.iter().map(|granting| granting.group.rows.len()).sum());
-    for GrantingGroup { group, grants } in groups {
+    let groups: Vec<WireGroupV3> = wire.groups.into_iter().map(Into::into).collect();
+    let mut rows = Vec::with_capacity(groups.iter().map(|v3| v3.group.rows.len()).sum());
+    for WireGroupV3 { group, grants } in groups {
         let first = rows.len();
         let subject = group.subject.as_ref().map(replica_from_wire).transpose()?;
-        let window = window_checked(group.window_start, group.window_millis)?;
+        let window = check_window(group.window_start, group.window_millis)?;
         let rule = RuleId(u64::from_le_bytes(group.rule));
         for row in group.rows {
             let version = interval
                 .after
-                .checked_add(row.ahead)
+                .checked_add(row.version_offset)
                 .filter(|version| interval.after < *version && *version <= interval.to);
             rows.push(DeltaRow {
                 version: version.ok_or(FrameError::Bounds("row outside its interval"))?,
@@ -381,14 +381,14 @@ fn delta_from_wire<G: Into<GrantingGroup>>(
                     window,
                     key: KeyHash(u128::from_le_bytes(row.key)),
                 },
-                count: count_checked(row.count)?,
+                count: check_count(row.count)?,
                 grants: Vec::new(),
             });
         }
         for grant in grants {
             let row = rows
                 .get_mut(first..)
-                .and_then(|rows| rows.get_mut(grant.row as usize));
+                .and_then(|rows| rows.get_mut(grant.row_index as usize));
             grant_from_wire(row.ok_or(FrameError::Bounds("grant of no row"))?, &grant)?;
         }
     }
@@ -407,7 +407,7 @@ fn delta_from_wire<G: Into<GrantingGroup>>(
             .transpose()?
             .unwrap_or_else(|| sender.clone()),
         interval,
-        complete_at: version_checked(wire.complete_at)?,
+        complete_at: check_version(wire.complete_at)?,
         paused: wire.paused,
         rows,
     })
@@ -418,12 +418,12 @@ fn grant_from_wire(row: &mut DeltaRow, wire: &WireGrant) -> Result<(), FrameErro
     if row.grants.len() >= GRANTS_MAX {
         return Err(FrameError::Bounds("takers of a row"));
     }
-    if row.grants.last().is_some_and(|last| last.taker >= wire.taker) {
+    if row.grants.last().is_some_and(|last| last.taker >= wire.recipient) {
         return Err(FrameError::Bounds("grants not sorted"));
     }
     row.grants.push(Grant {
-        taker: wire.taker,
-        hits: count_checked(wire.hits)?,
+        taker: wire.recipient,
+        hits: check_count(wire.hits)?,
     });
     Ok(())
 }
@@ -431,20 +431,20 @@ fn grant_from_wire(row: &mut DeltaRow, wire: &WireGrant) -> Result<(), FrameErro
 fn transfer_from_wire(wire: &WireTransfer) -> Result<Transfer, FrameError> {
     let key = RowKey {
         rule: RuleId(u64::from_le_bytes(wire.rule)),
-        window: window_checked(wire.window_start, wire.window_millis)?,
+        window: check_window(wire.window_start, wire.window_millis)?,
         key: KeyHash(u128::from_le_bytes(wire.key)),
     };
     let kind = match wire.kind {
-        WireKind::Ask { held, target, need } => {
+        WireTransferKind::Request { held, target, need } => {
             if held > target || target.max(need) > COUNT_MAX {
                 return Err(FrameError::Bounds("ask"));
             }
-            TransferKind::Ask(Ask { held, target, need })
+            TransferKind::Ask(TokenRequest { held, target, need })
         }
-        WireKind::Answer { granted, .. } if granted > COUNT_MAX => {
+        WireTransferKind::Reply { granted, .. } if granted > COUNT_MAX => {
             return Err(FrameError::Bounds("grant"));
         }
-        WireKind::Answer { granted, empty } => TransferKind::Answer(Answer { granted, empty }),
+        WireTransferKind::Reply { granted, empty } => TransferKind::Answer(TokenReply { granted, empty }),
     };
     Ok(Transfer { key, kind })
 }
@@ -457,11 +457,11 @@ fn digest_from_wire(wire: WireDigest) -> Result<Digest, FrameError> {
             let received = entry
                 .received
                 .into_iter()
-                .map(received_checked)
+                .map(check_received)
                 .collect::<Result<Vec<_>, _>>()?;
             Ok(DigestEntry {
                 log: replica_from_wire(&entry.log)?,
-                confirmed: version_checked(entry.confirmed)?,
+                confirmed: check_version(entry.confirmed)?,
                 received,
             })
         })
@@ -485,14 +485,14 @@ pub(super) fn replica_from_wire(wire: &WireReplica) -> Result<ReplicaId, FrameEr
     })
 }
 
-fn interval_checked(interval: Interval) -> Result<Interval, FrameError> {
+fn check_interval(interval: Interval) -> Result<Interval, FrameError> {
     if interval.after >= interval.to {
         return Err(FrameError::Bounds("empty interval"));
     }
-    version_checked(interval.to).map(|_| interval)
+    check_version(interval.to).map(|_| interval)
 }
 
-fn version_checked(version: Version) -> Result<Version, FrameError> {
+fn check_version(version: Version) -> Result<Version, FrameError> {
     if version <= VERSION_MAX {
         Ok(version)
     } else {
@@ -500,15 +500,15 @@ fn version_checked(version: Version) -> Result<Version, FrameError> {
     }
 }
 
-fn received_checked(received: Received) -> Result<Received, FrameError> {
-    interval_checked(received.interval)?;
+fn check_received(received: ReceivedInterval) -> Result<ReceivedInterval, FrameError> {
+    check_interval(received.interval)?;
     if received.complete_at < received.interval.to {
         return Err(FrameError::Bounds("complete before its own end"));
     }
     Ok(received)
 }
 
-pub(super) fn window_checked(start: u64, millis: u64) -> Result<Window, FrameError> {
+pub(super) fn check_window(start: u64, millis: u64) -> Result<Window, FrameError> {
     if !(1..=WINDOW_MILLIS_MAX).contains(&millis) {
         return Err(FrameError::Bounds("window length"));
     }
@@ -521,7 +521,7 @@ pub(super) fn window_checked(start: u64, millis: u64) -> Result<Window, FrameErr
     })
 }
 
-fn count_checked(count: u64) -> Result<u64, FrameError> {
+fn check_count(count: u64) -> Result<u64, FrameError> {
     if (1..=COUNT_MAX).contains(&count) {
         Ok(count)
     } else {

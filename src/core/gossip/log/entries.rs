@@ -1,37 +1,37 @@
 //! Entries in ascending order of version, in chunks: 12 bytes an entry, and no more than a chunk unused.
 
 use super::super::codec::Version;
-use super::version_log::{LogEntry, Rest};
+use super::version_log::{LogEntry, PackedRow};
 
 /// Entries of a full chunk: 3 KiB, so that a million entries need one list of 4,000.
-const CHUNK: usize = 256;
+const CHUNK_LEN: usize = 256;
 
 /// Some entries that stand next to each other; never none.
 #[derive(Debug)]
 struct Chunk {
     base: Version,
-    entries: Vec<Packed>,
+    entries: Vec<PackedEntry>,
 }
 
 /// An entry whose version is the chunk's base and `offset`.
 #[derive(Clone, Copy, Debug)]
-struct Packed {
+struct PackedEntry {
     offset: u32,
-    rest: Rest,
+    row: PackedRow,
 }
 
 const _: () = assert!(
-    size_of::<Packed>() == 12,
+    size_of::<PackedEntry>() == 12,
     "a node holds one for every row of every replica"
 );
 
 impl Chunk {
     /// A chunk with `entry`, and room for `room` in all.
-    fn new(entry: LogEntry, room: usize) -> Self {
-        let mut entries = Vec::with_capacity(room);
-        entries.push(Packed {
+    fn new(entry: LogEntry, capacity: usize) -> Self {
+        let mut entries = Vec::with_capacity(capacity);
+        entries.push(PackedEntry {
             offset: 0,
-            rest: entry.rest,
+            row: entry.row,
         });
         Self {
             base: entry.version,
@@ -39,23 +39,23 @@ impl Chunk {
         }
     }
 
-    fn at(&self, packed: Packed) -> LogEntry {
+    fn unpack(&self, packed: PackedEntry) -> LogEntry {
         LogEntry {
             version: self.base + Version::from(packed.offset),
-            rest: packed.rest,
+            row: packed.row,
         }
     }
 
-    fn last(&self) -> Version {
+    fn last_version(&self) -> Version {
         self.entries
             .last()
-            .map_or(self.base, |last| self.at(*last).version)
+            .map_or(self.base, |last| self.unpack(*last).version)
     }
 
     /// The index of the first entry that is not below `version`.
-    fn lower(&self, version: Version) -> usize {
+    fn lower_bound(&self, version: Version) -> usize {
         self.entries
-            .partition_point(|packed| self.at(*packed).version < version)
+            .partition_point(|packed| self.unpack(*packed).version < version)
     }
 
     /// Where `version` stands within this chunk, if it can.
@@ -64,11 +64,11 @@ impl Chunk {
     }
 
     /// Makes room for a version below the base, if the newest can still be told by an offset.
-    fn lower_base(&mut self, version: Version) -> bool {
+    fn rebase(&mut self, version: Version) -> bool {
         let Some(by) = self.base.checked_sub(version) else {
             return true;
         };
-        if self.last() - version > Version::from(u32::MAX) {
+        if self.last_version() - version > Version::from(u32::MAX) {
             return false;
         }
         for packed in &mut self.entries {
@@ -81,68 +81,68 @@ impl Chunk {
 
 /// Where an entry stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct Position {
     chunk: usize,
-    at: usize,
+    index: usize,
 }
 
 /// The list.
 #[derive(Debug, Default)]
-pub(super) struct Entries {
+pub(super) struct LogEntries {
     chunks: Vec<Chunk>,
     len: usize,
 }
 
-impl Entries {
+impl LogEntries {
     pub(super) fn len(&self) -> usize {
         self.len
     }
 
     /// The newest version.
-    pub(super) fn last(&self) -> Option<Version> {
-        self.chunks.last().map(Chunk::last)
+    pub(super) fn last_version(&self) -> Option<Version> {
+        self.chunks.last().map(Chunk::last_version)
     }
 
     /// Adds an entry that is not older than the last.
     pub(super) fn push(&mut self, entry: LogEntry) {
         self.len += 1;
         if let Some(chunk) = self.chunks.last_mut()
-            && chunk.entries.len() < CHUNK
+            && chunk.entries.len() < CHUNK_LEN
             && let Some(offset) = chunk.offset(entry.version)
         {
-            let rest = entry.rest;
-            chunk.entries.push(Packed { offset, rest });
+            let rest = entry.row;
+            chunk.entries.push(PackedEntry { offset, row: rest });
             return;
         }
         // Most logs are short, and those that are not fill their chunks.
-        let room = if self.chunks.is_empty() { 1 } else { CHUNK };
-        self.chunks.push(Chunk::new(entry, room));
+        let capacity = if self.chunks.is_empty() { 1 } else { CHUNK_LEN };
+        self.chunks.push(Chunk::new(entry, capacity));
     }
 
     /// Puts an entry behind all that are not newer, or in the place of the same one.
     pub(super) fn insert(&mut self, entry: LogEntry) {
-        if let Some(place) = self.find(entry) {
-            if let Some(known) = self.packed_mut(place) {
-                known.rest = entry.rest;
+        if let Some(position) = self.find(entry) {
+            if let Some(known) = self.packed_mut(position) {
+                known.row = entry.row;
             }
             return;
         }
-        let chunk = self.chunks.partition_point(|chunk| chunk.last() <= entry.version);
+        let chunk = self.chunks.partition_point(|chunk| chunk.last_version() <= entry.version);
         let Some(within) = self.chunks.get_mut(chunk) else {
             return self.push(entry);
         };
         self.len += 1;
-        if !within.lower_base(entry.version) {
+        if !within.rebase(entry.version) {
             return self.chunks.insert(chunk, Chunk::new(entry, 1));
         }
         let Some(offset) = within.offset(entry.version) else {
             unreachable!("not above the newest of its chunk, and the base is not above it");
         };
-        let rest = entry.rest;
+        let rest = entry.row;
         let at = within.entries.partition_point(|packed| packed.offset <= offset);
-        within.entries.insert(at, Packed { offset, rest });
-        if within.entries.len() > CHUNK {
-            let upper = within.entries.split_off(CHUNK / 2);
+        within.entries.insert(at, PackedEntry { offset, row: rest });
+        if within.entries.len() > CHUNK_LEN {
+            let upper = within.entries.split_off(CHUNK_LEN / 2);
             let base = within.base;
             self.chunks.insert(chunk + 1, Chunk { base, entries: upper });
         }
@@ -150,21 +150,21 @@ impl Entries {
 
     /// The entries above `after`, ascending.
     pub(super) fn above(&self, after: Version) -> impl Iterator<Item = LogEntry> {
-        let first = after.checked_add(1).map(|version| self.lower(version));
+        let first = after.checked_add(1).map(|version| self.lower_bound(version));
         first
             .into_iter()
-            .flat_map(|first| self.from(first))
+            .flat_map(|first| self.iter_from(first))
             .map(|(_, entry)| entry)
     }
 
     /// Takes out the entries above `after`.
     pub(super) fn split_off(&mut self, after: Version) -> Self {
-        let Some(first) = after.checked_add(1).map(|version| self.lower(version)) else {
+        let Some(first) = after.checked_add(1).map(|version| self.lower_bound(version)) else {
             return Self::default();
         };
         let mut upper = Self::default();
         if let Some(chunk) = self.chunks.get_mut(first.chunk) {
-            let entries = chunk.entries.split_off(first.at);
+            let entries = chunk.entries.split_off(first.index);
             let base = chunk.base;
             let whole = self.chunks.split_off(first.chunk + 1);
             upper.chunks = vec![Chunk { base, entries }];
@@ -177,45 +177,45 @@ impl Entries {
     }
 
     /// Drops the entries that `keeps` disowns, and fills the chunks anew.
-    pub(super) fn retain(&mut self, mut keeps: impl FnMut(&LogEntry) -> bool) {
-        let former = std::mem::take(self);
-        for chunk in former.chunks {
-            let entries = chunk.entries.iter().map(|packed| chunk.at(*packed));
-            entries.filter(&mut keeps).for_each(|entry| self.push(entry));
+    pub(super) fn retain(&mut self, mut keep: impl FnMut(&LogEntry) -> bool) {
+        let old = std::mem::take(self);
+        for chunk in old.chunks {
+            let entries = chunk.entries.iter().map(|packed| chunk.unpack(*packed));
+            entries.filter(&mut keep).for_each(|entry| self.push(entry));
         }
     }
 
     /// The place of the first entry that is not below `version`.
-    fn lower(&self, version: Version) -> Place {
-        let chunk = self.chunks.partition_point(|chunk| chunk.last() < version);
-        let at = self.chunks.get(chunk).map_or(0, |chunk| chunk.lower(version));
-        Place { chunk, at }
+    fn lower_bound(&self, version: Version) -> Position {
+        let chunk = self.chunks.partition_point(|chunk| chunk.last_version() < version);
+        let at = self.chunks.get(chunk).map_or(0, |chunk| chunk.lower_bound(version));
+        Position { chunk, index: at }
     }
 
     /// All entries from a place on, with their places.
-    fn from(&self, first: Place) -> impl Iterator<Item = (Place, LogEntry)> {
+    fn iter_from(&self, first: Position) -> impl Iterator<Item = (Position, LogEntry)> {
         let chunks = self.chunks.iter().enumerate().skip(first.chunk);
         chunks.flat_map(move |(index, chunk)| {
-            let skip = if index == first.chunk { first.at } else { 0 };
+            let skip = if index == first.chunk { first.index } else { 0 };
             let entries = chunk.entries.iter().enumerate().skip(skip);
-            entries.map(move |(at, packed)| (Place { chunk: index, at }, chunk.at(*packed)))
+            entries.map(move |(at, packed)| (Position { chunk: index, index: at }, chunk.unpack(*packed)))
         })
     }
 
-    fn find(&self, entry: LogEntry) -> Option<Place> {
+    fn find(&self, entry: LogEntry) -> Option<Position> {
         let mut here = self
-            .from(self.lower(entry.version))
+            .iter_from(self.lower_bound(entry.version))
             .take_while(|(_, known)| known.version == entry.version);
-        here.find(|(_, known)| known.place() == entry.place())
-            .map(|(place, _)| place)
+        here.find(|(_, known)| known.identity() == entry.identity())
+            .map(|(position, _)| position)
     }
 
-    fn packed_mut(&mut self, place: Place) -> Option<&mut Packed> {
-        self.chunks.get_mut(place.chunk)?.entries.get_mut(place.at)
+    fn packed_mut(&mut self, position: Position) -> Option<&mut PackedEntry> {
+        self.chunks.get_mut(position.chunk)?.entries.get_mut(position.index)
     }
 }
 
-impl IntoIterator for Entries {
+impl IntoIterator for LogEntries {
     type Item = LogEntry;
     type IntoIter = std::vec::IntoIter<LogEntry>;
 
@@ -230,7 +230,7 @@ mod tests {
     use proptest::collection::vec;
     use proptest::prelude::*;
 
-    use super::Entries;
+    use super::LogEntries;
     use crate::gossip::log::version_log::{LogEntry, OriginIndex};
     use crate::table::RowRef;
 
@@ -263,7 +263,7 @@ mod tests {
     proptest! {
         #[test]
         fn chunks_hold_what_a_sorted_list_holds(changes in changes()) {
-            let mut entries = Entries::default();
+            let mut entries = LogEntries::default();
             let mut list: Vec<LogEntry> = Vec::new();
             for (turn, change) in (1..).zip(changes) {
                 let last = list.last().map_or(0, |entry| entry.version());
@@ -276,7 +276,7 @@ mod tests {
                     Change::Insert(by, slot) => {
                         let new = entry(last.saturating_sub(by).max(1), slot, turn);
                         entries.insert(new);
-                        match list.iter_mut().find(|known| known.place() == new.place()) {
+                        match list.iter_mut().find(|known| known.identity() == new.identity()) {
                             Some(known) => *known = new,
                             None => list.insert(list.partition_point(|e| e.version() <= new.version()), new),
                         }
@@ -293,7 +293,7 @@ mod tests {
                 }
                 prop_assert_eq!(entries.above(0).collect::<Vec<_>>(), &list[..]);
                 prop_assert_eq!(entries.len(), list.len());
-                prop_assert_eq!(entries.last(), list.last().map(|entry| entry.version()));
+                prop_assert_eq!(entries.last_version(), list.last().map(|entry| entry.version()));
                 let middle = list.get(list.len() / 2).map_or(0, |entry| entry.version());
                 let above = list.iter().filter(|entry| entry.version() > middle);
                 prop_assert!(entries.above(middle).eq(above.copied()));

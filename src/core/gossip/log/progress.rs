@@ -2,7 +2,7 @@
 //!
 //! A stretch of a log may be received long before what lies in front of it. Its rows are merged at once,
 //! since merging is harmless in any order, but it is *claimed* only when everything before it is held and
-//! every row that has since left it for a later place is held too (`complete_at`). [`Progress::confirmed`]
+//! every row that has since left it for a later place is held too (`complete_at`). [`LogProgress::confirmed`]
 //! is that claim:
 //!
 //! > For every row that the owner released at a version up to `confirmed`, this replica holds at least
@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::gossip::codec::{Interval, Received, Version};
+use crate::gossip::codec::{Interval, ReceivedInterval, Version};
 
 /// Received stretches beyond the claim, at most this many; a datagram that would need more is merged, but
 /// not claimed. With one lost datagram in five, a tick of 100 bursts leaves about 20 gaps.
@@ -20,17 +20,17 @@ const SEGMENTS_MAX: usize = 256;
 /// one after a compaction.
 const CONDITIONS_MAX: usize = 12;
 
-type Segment = Received;
+type Segment = ReceivedInterval;
 
 /// The claim on one log, and what was received beyond it. `T` is what waits at a version.
 #[derive(Debug)]
-pub(crate) struct Progress<T> {
+pub(crate) struct LogProgress<T> {
     confirmed: Version,
     segments: Vec<Segment>,
     pending: BTreeMap<Version, T>,
 }
 
-impl<T> Default for Progress<T> {
+impl<T> Default for LogProgress<T> {
     fn default() -> Self {
         Self {
             confirmed: 0,
@@ -40,7 +40,7 @@ impl<T> Default for Progress<T> {
     }
 }
 
-impl<T> Progress<T> {
+impl<T> LogProgress<T> {
     /// Everything up to here is held.
     pub(crate) fn confirmed(&self) -> Version {
         self.confirmed
@@ -48,14 +48,14 @@ impl<T> Progress<T> {
 
     /// What was received beyond the claim, the first `most` stretches: more than [`CONDITIONS_MAX`], so that whoever goes
     /// by them begins with what is missing.
-    pub(crate) fn received(&self, most: usize) -> Vec<Received> {
+    pub(crate) fn received(&self, max: usize) -> Vec<ReceivedInterval> {
         let mut received = condense(&self.segments);
-        received.truncate(most);
+        received.truncate(max);
         received
     }
 
     /// How many versions up to `to` were received, claimed or not.
-    pub(crate) fn received_of(&self, to: Version) -> Version {
+    pub(crate) fn count_received(&self, to: Version) -> Version {
         let beyond = self.segments.iter().map(|segment| {
             let end = segment.interval.to.min(to);
             end.saturating_sub(segment.interval.after)
@@ -76,11 +76,11 @@ impl<T> Progress<T> {
 
     /// Whether a stretch with rows at `versions` would be taken in, where at most `pending_max` rows may wait.
     /// What is claimed at once always is: it waits for nothing.
-    pub(crate) fn has_room(&self, stretch: Received, versions: &[Version], pending_max: usize) -> bool {
-        let Received {
+    pub(crate) fn has_room(&self, range: ReceivedInterval, versions: &[Version], pending_max: usize) -> bool {
+        let ReceivedInterval {
             interval,
             complete_at,
-        } = stretch;
+        } = range;
         let continues = interval.after <= self.confirmed && complete_at <= interval.to;
         if continues || interval.to <= self.confirmed {
             return true;
@@ -94,23 +94,23 @@ impl<T> Progress<T> {
     /// front, and must never wait for room that what lies behind takes. Returns what waited there.
     pub(crate) fn make_room(
         &mut self,
-        stretch: Received,
+        range: ReceivedInterval,
         versions: &[Version],
         pending_max: usize,
     ) -> Vec<T> {
-        let mut given_up = Vec::new();
+        let mut evicted = Vec::new();
         if self.segments.len() + 2 > SEGMENTS_MAX {
             self.segments = condense(&self.segments);
         }
-        while !self.has_room(stretch, versions, pending_max) {
-            let beyond = |last: &mut Segment| last.interval.after >= stretch.interval.to;
+        while !self.has_room(range, versions, pending_max) {
+            let beyond = |last: &mut Segment| last.interval.after >= range.interval.to;
             let Some(last) = self.segments.pop_if(beyond) else {
                 break;
             };
-            let waited = self.pending.split_off(&last.interval.after.saturating_add(1));
-            given_up.extend(waited.into_values());
+            let removed = self.pending.split_off(&last.interval.after.saturating_add(1));
+            evicted.extend(removed.into_values());
         }
-        given_up
+        evicted
     }
 
     /// Takes in a stretch, what stands in it, and how far the log must be held for it to count; `join`s what
@@ -146,7 +146,7 @@ impl<T> Progress<T> {
 
     /// Gives back the claim on what lies beyond `to`, and what was received there, because rows of it are not
     /// held here. Returns what waited.
-    pub(crate) fn retreat(&mut self, to: Version) -> Vec<T> {
+    pub(crate) fn retract(&mut self, to: Version) -> Vec<T> {
         self.confirmed = self.confirmed.min(to);
         self.segments.retain_mut(|segment| {
             segment.interval.to = segment.interval.to.min(to);
@@ -175,30 +175,30 @@ impl<T> Progress<T> {
     /// Lays a stretch over those received before: where they overlap, the lesser condition holds, since
     /// the union of both sends was received.
     fn overlay(&mut self, new: Segment) {
-        let mut laid = Vec::with_capacity(self.segments.len() + 2);
+        let mut merged = Vec::with_capacity(self.segments.len() + 2);
         let mut cursor = new.interval.after;
         for old in std::mem::take(&mut self.segments) {
             if old.interval.to <= new.interval.after {
-                laid.push(old);
+                merged.push(old);
                 continue;
             }
             if old.interval.after >= new.interval.to {
-                push_piece(&mut laid, cursor, new.interval.to, new.complete_at);
+                push_segment(&mut merged, cursor, new.interval.to, new.complete_at);
                 cursor = cursor.max(new.interval.to);
-                laid.push(old);
+                merged.push(old);
                 continue;
             }
             let from = old.interval.after.max(new.interval.after);
             let to = old.interval.to.min(new.interval.to);
-            push_piece(&mut laid, old.interval.after, from, old.complete_at);
-            push_piece(&mut laid, cursor, from, new.complete_at);
-            push_piece(&mut laid, from, to, old.complete_at.min(new.complete_at));
-            push_piece(&mut laid, to, old.interval.to, old.complete_at);
+            push_segment(&mut merged, old.interval.after, from, old.complete_at);
+            push_segment(&mut merged, cursor, from, new.complete_at);
+            push_segment(&mut merged, from, to, old.complete_at.min(new.complete_at));
+            push_segment(&mut merged, to, old.interval.to, old.complete_at);
             cursor = to;
         }
-        push_piece(&mut laid, cursor, new.interval.to, new.complete_at);
-        laid.sort_by_key(|segment| segment.interval.after);
-        laid.dedup_by(|next, kept| {
+        push_segment(&mut merged, cursor, new.interval.to, new.complete_at);
+        merged.sort_by_key(|segment| segment.interval.after);
+        merged.dedup_by(|next, kept| {
             let joins = kept.interval.to == next.interval.after
                 && kept.complete_at.max(next.interval.to) == next.complete_at.max(next.interval.to);
             if joins {
@@ -207,7 +207,7 @@ impl<T> Progress<T> {
             }
             joins
         });
-        self.segments = laid;
+        self.segments = merged;
     }
 
     /// Moves the claim to the last end of a connected stretch at which every condition so far is met.
@@ -265,9 +265,9 @@ fn condense(segments: &[Segment]) -> Vec<Segment> {
     condensed
 }
 
-fn push_piece(laid: &mut Vec<Segment>, after: Version, to: Version, complete_at: Version) {
+fn push_segment(merged: &mut Vec<Segment>, after: Version, to: Version, complete_at: Version) {
     if after < to {
-        laid.push(Segment {
+        merged.push(Segment {
             interval: Interval { after, to },
             complete_at,
         });
@@ -280,7 +280,7 @@ mod tests {
 
     use super::*;
 
-    fn record(progress: &mut Progress<u64>, after: u64, to: u64, complete_at: u64) -> Vec<u64> {
+    fn record(progress: &mut LogProgress<u64>, after: u64, to: u64, complete_at: u64) -> Vec<u64> {
         let rows = (after + 1..=to).map(|version| (version, version));
         let applied = progress.record(Interval { after, to }, complete_at, rows, |_, new| new);
         applied.into_iter().map(|(version, _)| version).collect()
@@ -288,13 +288,13 @@ mod tests {
 
     #[test]
     fn a_stretch_counts_only_once_all_before_it_is_held() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         assert!(record(&mut progress, 2, 4, 4).is_empty());
         assert!(progress.has_gap());
         let interval = Interval { after: 2, to: 4 };
         assert_eq!(
             progress.received(8),
-            [Received {
+            [ReceivedInterval {
                 interval,
                 complete_at: 4
             }]
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn the_last_version_there_is_can_be_claimed() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         let claimed = progress.record(
             Interval {
                 after: 0,
@@ -322,7 +322,7 @@ mod tests {
 
     #[test]
     fn a_stretch_that_rows_have_left_counts_only_once_they_are_held() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         assert!(record(&mut progress, 0, 2, 5).is_empty());
         assert_eq!(progress.confirmed(), 0);
         assert!(record(&mut progress, 2, 4, 4).is_empty());
@@ -331,8 +331,8 @@ mod tests {
 
     #[test]
     fn the_front_of_a_full_buffer_takes_the_room_of_what_lies_furthest_behind() {
-        let mut progress = Progress::default();
-        let stretch = |after, to, complete_at| Received {
+        let mut progress = LogProgress::default();
+        let range = |after, to, complete_at| ReceivedInterval {
             interval: Interval { after, to },
             complete_at,
         };
@@ -341,22 +341,22 @@ mod tests {
         assert!(record(&mut progress, 6, 7, 7).is_empty());
         assert!(record(&mut progress, 8, 9, 9).is_empty());
         assert_eq!(
-            progress.make_room(stretch(9, 10, 10), &[10], 4),
+            progress.make_room(range(9, 10, 10), &[10], 4),
             Vec::<u64>::new()
         );
-        assert!(!progress.has_room(stretch(9, 10, 10), &[10], 4));
+        assert!(!progress.has_room(range(9, 10, 10), &[10], 4));
         // Known versions need no room; new ones take that of the last.
-        assert!(progress.has_room(stretch(0, 2, 4), &[1, 2], 4));
-        assert_eq!(progress.make_room(stretch(2, 4, 4), &[3], 4), [9]);
-        assert_eq!(progress.make_room(stretch(2, 4, 4), &[3, 4], 4), [7]);
+        assert!(progress.has_room(range(0, 2, 4), &[1, 2], 4));
+        assert_eq!(progress.make_room(range(2, 4, 4), &[3], 4), [9]);
+        assert_eq!(progress.make_room(range(2, 4, 4), &[3, 4], 4), [7]);
         assert_eq!(record(&mut progress, 2, 4, 4), [1, 2, 3, 4]);
         assert!(progress.received(8).is_empty() && !progress.has_pending());
     }
 
     #[test]
     fn a_stretch_that_waits_for_more_than_may_wait_is_refused_even_in_front() {
-        let mut progress = Progress::<u64>::default();
-        let endless = |to| Received {
+        let mut progress = LogProgress::<u64>::default();
+        let endless = |to| ReceivedInterval {
             interval: Interval { after: 0, to },
             complete_at: u64::MAX,
         };
@@ -367,12 +367,12 @@ mod tests {
 
     #[test]
     fn a_claim_taken_back_gives_up_what_was_received_beyond() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         assert_eq!(record(&mut progress, 0, 4, 4), [1, 2, 3, 4]);
         assert!(record(&mut progress, 6, 9, 9).is_empty());
-        assert_eq!(progress.retreat(7), [8, 9]);
+        assert_eq!(progress.retract(7), [8, 9]);
         assert_eq!((progress.confirmed(), progress.pending()), (4, 1));
-        assert_eq!(progress.retreat(2), [7]);
+        assert_eq!(progress.retract(2), [7]);
         assert_eq!((progress.confirmed(), progress.has_gap()), (2, false));
         // Once what is missing has come, so has what lay beyond it: not before.
         assert_eq!(record(&mut progress, 2, 6, 6), [3, 4, 5, 6]);
@@ -381,14 +381,14 @@ mod tests {
 
     #[test]
     fn a_second_send_with_a_lesser_condition_frees_the_stretch() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         assert!(record(&mut progress, 0, 3, 9).is_empty());
         assert_eq!(record(&mut progress, 0, 3, 3), [1, 2, 3]);
     }
 
     #[test]
     fn frames_of_two_givers_that_take_turns_are_told_as_one_stretch_and_leave_room_for_all() {
-        let mut progress = Progress::default();
+        let mut progress = LogProgress::default();
         let frames = 4 * SEGMENTS_MAX as u64;
         // Both compacted the log, one at 900 before its end.
         for frame in 0..frames {
@@ -398,13 +398,13 @@ mod tests {
             } else {
                 frames * 50
             };
-            let stretch = Received {
+            let range = ReceivedInterval {
                 interval: Interval { after, to },
                 complete_at: to.max(complete_at),
             };
-            assert!(progress.make_room(stretch, &[to], usize::MAX).is_empty());
-            assert!(progress.has_room(stretch, &[to], usize::MAX), "frame {frame}");
-            let claimed = progress.record(stretch.interval, stretch.complete_at, [(to, to)], |_, new| new);
+            assert!(progress.make_room(range, &[to], usize::MAX).is_empty());
+            assert!(progress.has_room(range, &[to], usize::MAX), "frame {frame}");
+            let claimed = progress.record(range.interval, range.complete_at, [(to, to)], |_, new| new);
             let is_last = frame + 1 == frames;
             assert_eq!(claimed.len() as u64, if is_last { frames } else { 0 });
             let told = progress.received(16);
@@ -420,7 +420,7 @@ mod tests {
         fn what_is_told_of_received_stretches_promises_no_more_than_was_received(
             sends in proptest::collection::vec((1_u64..400, 1_u64..12, 0_u64..90), 1..80)
         ) {
-            let mut progress = Progress::default();
+            let mut progress = LogProgress::default();
             for (after, len, later) in sends {
                 record(&mut progress, after, after + len, after + len + later);
             }
@@ -449,7 +449,7 @@ mod tests {
         fn the_claim_equals_that_of_a_version_by_version_reference(
             sends in proptest::collection::vec((0_u64..40, 1_u64..12, 0_u64..12), 1..60)
         ) {
-            let mut progress = Progress::default();
+            let mut progress = LogProgress::default();
             let mut conditions: BTreeMap<u64, u64> = BTreeMap::new();
             let mut confirmed = 0;
             for (after, len, later) in sends {

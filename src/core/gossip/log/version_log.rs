@@ -1,6 +1,6 @@
 //! The version log of one replica, which maps versions to rows.
 
-use super::entries::Entries;
+use super::entries::LogEntries;
 use crate::gossip::codec::Version;
 use crate::table::RowRef;
 
@@ -12,27 +12,27 @@ pub(crate) struct OriginIndex(pub(crate) u16);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogEntry {
     pub(super) version: Version,
-    pub(super) rest: Rest,
+    pub(super) row: PackedRow,
 }
 
 /// An entry but for its version: a node holds one for every row of every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Rest {
+pub(super) struct PackedRow {
     slot: u32,
     /// The low bits of the row's epoch.
-    tenancy: u16,
+    epoch: u16,
     subject: OriginIndex,
 }
 
 impl LogEntry {
     /// `row` with the count of `subject`: the log's owner, or a dead replica whose row the owner adopted.
     pub(crate) fn new(version: Version, row: RowRef, subject: OriginIndex) -> Self {
-        let rest = Rest {
+        let packed = PackedRow {
             slot: row.slot,
-            tenancy: tenancy(row),
+            epoch: low_epoch(row),
             subject,
         };
-        Self { version, rest }
+        Self { version, row: packed }
     }
 
     pub(crate) fn version(self) -> Version {
@@ -41,25 +41,25 @@ impl LogEntry {
 
     /// The row's slot in the counter table.
     pub(crate) fn slot(self) -> u32 {
-        self.rest.slot
+        self.row.slot
     }
 
     pub(crate) fn subject(self) -> OriginIndex {
-        self.rest.subject
+        self.row.subject
     }
 
     /// Whether `row` is the one that stands here, and not a later tenant of its slot.
-    pub(crate) fn is_of(self, row: RowRef) -> bool {
-        self.rest.slot == row.slot && self.rest.tenancy == tenancy(row)
+    pub(crate) fn refers_to(self, row: RowRef) -> bool {
+        self.row.slot == row.slot && self.row.epoch == low_epoch(row)
     }
 
-    pub(super) fn place(self) -> (Version, u32, OriginIndex) {
-        (self.version, self.rest.slot, self.rest.subject)
+    pub(super) fn identity(self) -> (Version, u32, OriginIndex) {
+        (self.version, self.row.slot, self.row.subject)
     }
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the low bits")]
-fn tenancy(row: RowRef) -> u16 {
+fn low_epoch(row: RowRef) -> u16 {
     row.epoch as u16
 }
 
@@ -70,10 +70,10 @@ fn tenancy(row: RowRef) -> u16 {
 /// up to [`VersionLog::complete_at`], a stretch is whole only together with all up to there.
 #[derive(Debug, Default)]
 pub(crate) struct VersionLog {
-    entries: Entries,
+    entries: LogEntries,
     compacted_to: Version,
     moved_to: Version,
-    compact_above: usize,
+    compact_threshold: usize,
 }
 
 /// A log this short is not worth compacting.
@@ -82,7 +82,7 @@ pub(crate) const COMPACT_MIN: usize = 1024;
 impl VersionLog {
     /// Puts an entry at its place: at the end, but for repairs after a hole, which may find it there.
     pub(crate) fn insert(&mut self, entry: LogEntry) {
-        if self.entries.last().is_none_or(|last| last < entry.version()) {
+        if self.entries.last_version().is_none_or(|last| last < entry.version()) {
             self.entries.push(entry);
         } else {
             self.entries.insert(entry);
@@ -115,19 +115,19 @@ impl VersionLog {
 
     /// Notes that a stretch up to `to` was received as one: rows may stand in it at later places than they
     /// were released at, and so a part of it alone is not whole.
-    pub(crate) fn note_moved(&mut self, to: Version) {
+    pub(crate) fn record_moved(&mut self, to: Version) {
         self.moved_to = self.moved_to.max(to);
     }
 
     /// Whether enough entries have gathered for [`VersionLog::compact`] to pay.
     pub(crate) fn wants_compaction(&self) -> bool {
-        self.entries.len() >= self.compact_above.max(COMPACT_MIN)
+        self.entries.len() >= self.compact_threshold.max(COMPACT_MIN)
     }
 
     /// Drops the entries that `is_current` disowns. `top` is the newest version held.
-    pub(crate) fn compact(&mut self, top: Version, is_current: impl Fn(&LogEntry) -> bool) {
+    pub(crate) fn compact(&mut self, newest: Version, is_current: impl Fn(&LogEntry) -> bool) {
         self.entries.retain(is_current);
-        self.compacted_to = top;
-        self.compact_above = self.entries.len() * 2;
+        self.compacted_to = newest;
+        self.compact_threshold = self.entries.len() * 2;
     }
 }

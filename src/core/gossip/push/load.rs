@@ -11,14 +11,14 @@ pub(crate) const UNBATCHED_NODES_MAX: u64 = 5;
 
 /// A node is loaded when more than ten clients per second cause a push, after a burst of 16. Below that rate, the
 /// tick would send as many datagrams.
-const INTERVAL: Duration = Duration::from_millis(100);
-const BURST: u32 = 16;
+const PUSH_INTERVAL: Duration = Duration::from_millis(100);
+const PUSH_BURST: u32 = 16;
 /// Load lasts this long after the rate was exceeded.
-const LASTS: Duration = Duration::from_secs(1);
+const COOLDOWN: Duration = Duration::from_secs(1);
 
 /// See the module.
 pub(crate) struct PushLoad {
-    rate: Pacer,
+    pacer: Pacer,
     last_client: Option<KeyHash>,
     loaded_until: Duration,
 }
@@ -26,16 +26,16 @@ pub(crate) struct PushLoad {
 impl PushLoad {
     pub(crate) fn new() -> Self {
         Self {
-            rate: Pacer::new(INTERVAL, BURST),
+            pacer: Pacer::new(PUSH_INTERVAL, PUSH_BURST),
             last_client: None,
             loaded_until: Duration::ZERO,
         }
     }
 
     /// Records that a count of `client` is due. A single client causes no load, so it keeps an exact countdown at any rate.
-    pub(crate) fn note_due(&mut self, client: KeyHash, now: Duration) {
-        if self.last_client.replace(client) != Some(client) && !self.rate.take(now) {
-            self.loaded_until = now + LASTS;
+    pub(crate) fn record_urgent(&mut self, client: KeyHash, now: Duration) {
+        if self.last_client.replace(client) != Some(client) && !self.pacer.try_acquire(now) {
+            self.loaded_until = now + COOLDOWN;
         }
     }
 

@@ -2,39 +2,39 @@
 //!
 //! Request threads use the result to decide whether to wake the gossip thread, which uses it to list the row.
 
-use weir_rules::Significance;
+use weir_rules::SendThresholds;
 
 /// When a change is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub(crate) enum PushUrgency {
     /// Now.
-    Due,
+    Now,
     /// Now, unless the node is loaded and a lease covers the hits.
     Batchable,
     /// With the next tick.
-    Dirty,
+    NextTick,
     /// When it starts to matter.
-    Held,
+    HeldBack,
 }
 
 /// A row with hits that peers do not know of.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Change {
+pub(crate) struct RowChange {
     pub(crate) unsent: u64,
     /// The count of this node; `None` for refunds, which are never held back.
-    pub(crate) own: Option<u64>,
+    pub(crate) local_count: Option<u64>,
     /// All that counts against the limit, including the unsent hits.
     pub(crate) used: u64,
     pub(crate) limit: u64,
     pub(crate) replicas: u32,
 }
 
-impl Change {
+impl RowChange {
     /// Returns the change for `unsent` refunds, after which `used` hits count. Peers still count the refunded hits.
-    pub(crate) fn of_refunds(unsent: u64, used: u64, limit: u64, replicas: u32) -> Self {
+    pub(crate) fn from_refunds(unsent: u64, used: u64, limit: u64, replicas: u32) -> Self {
         Self {
             unsent,
-            own: None,
+            local_count: None,
             used: used.saturating_add(unsent).min(limit),
             limit,
             replicas,
@@ -42,10 +42,10 @@ impl Change {
     }
 
     #[inline]
-    pub(crate) fn urgency(self, significance: Significance) -> Urgency {
+    pub(crate) fn urgency(self, significance: SendThresholds) -> PushUrgency {
         let Self {
             unsent,
-            own,
+            local_count: own,
             used,
             limit,
             replicas,
@@ -54,13 +54,13 @@ impl Change {
         // Denied hits count under some rules. Peers that already deny the key can wait for those.
         let is_denied = used.saturating_sub(unsent) >= limit;
         if own.is_some_and(|own| significance.is_held_back(own, used, limit, replicas)) {
-            Urgency::Held
+            PushUrgency::HeldBack
         } else if is_denied || !significance.is_due(unsent, remaining, replicas) {
-            Urgency::Dirty
+            PushUrgency::NextTick
         } else if own.is_some() && remaining > limit / 2 {
-            Urgency::Batchable
+            PushUrgency::Batchable
         } else {
-            Urgency::Due
+            PushUrgency::Now
         }
     }
 }

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use super::digest;
 use crate::gossip::codec::{Digest, Version};
-use crate::gossip::log::replica_logs::HeldLogs;
+use crate::gossip::log::replica_logs::ReplicaLogs;
 use crate::gossip::rows::origin::Origins;
 use crate::replica::ReplicaId;
 
 /// Least time between the first peer and having caught up: five rounds of digests. Of nodes that start together none
 /// knows anything, and each may hear from another of them first.
-const MEETING_TIME: Duration = Duration::from_millis(500);
+const DISCOVERY_TIME: Duration = Duration::from_millis(500);
 
 /// Who has learnt nothing more for so long knows what can be known: the rest died with its owner, or is of a peer
 /// that cannot be reached. Twenty rounds of digests: on a network that loses half of all datagrams, one of them
 /// brings something but for one start in 10⁵.
-const PATIENCE: Duration = Duration::from_secs(2);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Peers gone by at most. Each heard most of what there is, and what it tells later comes by itself.
 const PEERS_MAX: usize = 8;
@@ -28,35 +28,35 @@ const EARLY_PAGES_MAX: usize = 4_096;
 
 /// What a peer claimed in its first whole digest.
 #[derive(Debug, Default)]
-struct Claims {
+struct PeerClaims {
     /// The end of the contiguous range that pages have covered; `None` before the first.
     covered_to: Option<ReplicaId>,
     /// The ranges of the pages that came before their turn, by their lower end.
-    early: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
-    is_whole: bool,
+    early_pages: BTreeMap<Option<ReplicaId>, Option<ReplicaId>>,
+    is_complete: bool,
     /// Its claims, from the first one that this node does not hold.
-    lacking: BTreeMap<ReplicaId, Version>,
+    missing: BTreeMap<ReplicaId, Version>,
 }
 
-impl Claims {
+impl PeerClaims {
     /// Takes in a page of the first digest, in any order. After a lost page, a later digest supplies it. Returns whether
     /// more logs are covered than before.
-    fn extend(&mut self, page: &Digest) -> bool {
+    fn add_page(&mut self, page: &Digest) -> bool {
         let is_covered = page.up_to.is_some() && page.up_to <= self.covered_to;
-        if is_covered || page.above > self.covered_to && self.early.len() >= EARLY_PAGES_MAX {
+        if is_covered || page.above > self.covered_to && self.early_pages.len() >= EARLY_PAGES_MAX {
             return false;
         }
         for entry in &page.entries {
-            let claimed = self.lacking.entry(entry.log.clone()).or_insert(entry.confirmed);
+            let claimed = self.missing.entry(entry.log.clone()).or_insert(entry.confirmed);
             *claimed = entry.confirmed.min(*claimed);
         }
-        self.early.insert(page.above.clone(), page.up_to.clone());
+        self.early_pages.insert(page.above.clone(), page.up_to.clone());
         let mut has_advanced = false;
-        while let Some(next) = self.early.first_entry()
+        while let Some(next) = self.early_pages.first_entry()
             && *next.key() <= self.covered_to
         {
             let up_to = next.remove();
-            self.is_whole |= up_to.is_none();
+            self.is_complete |= up_to.is_none();
             self.covered_to = self.covered_to.take().max(up_to);
             has_advanced = true;
         }
@@ -64,13 +64,13 @@ impl Claims {
     }
 
     /// Takes in a page of a later digest: what the peer claims no more, since its windows have ended, it cannot give.
-    fn lower(&mut self, page: &Digest) {
+    fn lower_claims(&mut self, page: &Digest) {
         let above = page.above.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        for (log, claimed) in self.lacking.range_mut((above, Bound::Unbounded)) {
+        for (log, claimed) in self.missing.range_mut((above, Bound::Unbounded)) {
             if page.up_to.as_ref().is_some_and(|up_to| log > up_to) {
                 break;
             }
-            *claimed = (*claimed).min(digest::claimed_of(page, log));
+            *claimed = (*claimed).min(digest::claimed_version(page, log));
         }
     }
 }
@@ -79,22 +79,22 @@ impl Claims {
 #[derive(Debug, Default)]
 pub(crate) struct CatchUp {
     /// When the first peer was met.
-    met_at: Option<Duration>,
-    peers: BTreeMap<ReplicaId, Claims>,
+    first_peer_at: Option<Duration>,
+    peers: BTreeMap<ReplicaId, PeerClaims>,
     /// The least that was ever left to learn of these claims, and when it became so little.
-    least_left: Option<Version>,
-    learnt_at: Duration,
+    min_remaining: Option<Version>,
+    progressed_at: Duration,
     is_done: bool,
     /// What was lacking then did not come any more.
-    gave_up: bool,
+    has_timed_out: bool,
 }
 
 impl CatchUp {
     /// For a node that stood still beside peers that it knows: the first of them that answers tells it enough.
-    pub(crate) fn after_standstill(now: Duration) -> Self {
+    pub(crate) fn after_stall(now: Duration) -> Self {
         Self {
-            met_at: Some(now.saturating_sub(MEETING_TIME)),
-            learnt_at: now,
+            first_peer_at: Some(now.saturating_sub(DISCOVERY_TIME)),
+            progressed_at: now,
             ..Self::default()
         }
     }
@@ -105,13 +105,13 @@ impl CatchUp {
     }
 
     /// Whether something that a peer claimed, or every peer, was waited for in vain.
-    pub(crate) fn gave_up(&self) -> bool {
-        self.gave_up
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.has_timed_out
     }
 
     /// The peers that claimed something that is still lacking.
-    pub(crate) fn teachers(&self) -> impl Iterator<Item = &ReplicaId> {
-        let lacking = self.peers.iter().filter(|(_, claims)| !claims.lacking.is_empty());
+    pub(crate) fn peers_ahead(&self) -> impl Iterator<Item = &ReplicaId> {
+        let lacking = self.peers.iter().filter(|(_, claims)| !claims.missing.is_empty());
         lacking.map(|(peer, _)| peer)
     }
 
@@ -126,70 +126,70 @@ impl CatchUp {
             None if has_room => self.peers.entry(sender.clone()).or_default(),
             None => return,
         };
-        if claims.is_whole {
-            return claims.lower(page);
+        if claims.is_complete {
+            return claims.lower_claims(page);
         }
-        if claims.extend(page) {
-            self.least_left = None;
+        if claims.add_page(page) {
+            self.min_remaining = None;
         }
     }
 
     /// Looks whether what was lacking is held by now.
-    pub(crate) fn review(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) {
+    pub(crate) fn check(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
         if self.is_done {
             return;
         }
-        let (mut heard, mut lacks) = (false, false);
-        for claims in self.peers.values_mut().filter(|claims| claims.is_whole) {
+        let (mut has_digest, mut lacks) = (false, false);
+        for claims in self.peers.values_mut().filter(|claims| claims.is_complete) {
             // Only the first is looked at, because this runs for every frame.
-            while let Some(first) = claims.lacking.first_entry()
+            while let Some(first) = claims.missing.first_entry()
                 && !digest::lacks(first.key(), *first.get(), origins, logs)
             {
                 first.remove();
             }
-            heard = true;
-            lacks |= !claims.lacking.is_empty();
+            has_digest = true;
+            lacks |= !claims.missing.is_empty();
         }
-        let has_met_others = self.met_at.is_some_and(|at| at + MEETING_TIME <= now);
-        self.is_done = heard && !lacks && has_met_others;
+        let is_discovered = self.first_peer_at.is_some_and(|at| at + DISCOVERY_TIME <= now);
+        self.is_done = has_digest && !lacks && is_discovered;
     }
 
     /// Membership shows live peers, or none: who was alone, begins anew with the next one.
     pub(crate) fn handle_membership(&mut self, has_peers: bool, now: Duration) {
-        if self.is_done || has_peers == self.met_at.is_some() {
+        if self.is_done || has_peers == self.first_peer_at.is_some() {
             return;
         }
         *self = Self {
-            met_at: has_peers.then_some(now),
-            learnt_at: now,
+            first_peer_at: has_peers.then_some(now),
+            progressed_at: now,
             ..Self::default()
         };
     }
 
     /// A round of digests begins.
-    pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) {
-        if self.is_done || self.met_at.is_none() {
+    pub(crate) fn handle_tick(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) {
+        if self.is_done || self.first_peer_at.is_none() {
             return;
         }
-        self.review(origins, logs, now);
-        let left = self.left(origins, logs);
-        if self.least_left.is_none_or(|least| left < least) {
-            (self.least_left, self.learnt_at) = (Some(left), now);
+        self.check(origins, logs, now);
+        let remaining = self.remaining(origins, logs);
+        if self.min_remaining.is_none_or(|least| remaining < least) {
+            (self.min_remaining, self.progressed_at) = (Some(remaining), now);
         }
-        self.gave_up = !self.is_done && self.learnt_at + PATIENCE <= now;
-        self.is_done |= self.gave_up;
+        self.has_timed_out = !self.is_done && self.progressed_at + PROGRESS_TIMEOUT <= now;
+        self.is_done |= self.has_timed_out;
     }
 
     /// Versions that are claimed by a peer and were not received.
-    fn left(&self, origins: &Origins, logs: &HeldLogs) -> Version {
-        let lacking = self.peers.values().flat_map(|claims| &claims.lacking);
-        let left = lacking.map(|(log, claimed)| {
+    fn remaining(&self, origins: &Origins, logs: &ReplicaLogs) -> Version {
+        let lacking = self.peers.values().flat_map(|claims| &claims.missing);
+        let remaining = lacking.map(|(log, claimed)| {
             let received = origins
                 .index_of(log)
-                .map_or(0, |index| logs.of(index).received_of(*claimed));
+                .map_or(0, |index| logs.get(index).count_received(*claimed));
             claimed.saturating_sub(received)
         });
-        left.fold(0, Version::saturating_add)
+        remaining.fold(0, Version::saturating_add)
     }
 
     /// `replica` is gone: what it alone knew cannot be known.
@@ -233,7 +233,7 @@ mod tests {
     struct Joiner {
         catch_up: CatchUp,
         origins: Origins,
-        logs: HeldLogs,
+        logs: ReplicaLogs,
         now: Duration,
     }
 
@@ -247,7 +247,7 @@ mod tests {
             Self {
                 catch_up,
                 origins,
-                logs: HeldLogs::new(),
+                logs: ReplicaLogs::new(),
                 now: Duration::ZERO,
             }
         }
@@ -267,9 +267,9 @@ mod tests {
                 paused: false,
                 rows: Vec::new(),
             };
-            let log = self.origins.hear_of(&delta.log).unwrap();
-            let held = self.logs.of_mut(log);
-            held.claim(&delta, Vec::new(), &mut RowStore::default());
+            let log = self.origins.register(&delta.log).unwrap();
+            let held = self.logs.get_mut(log);
+            held.record_delta(&delta, Vec::new(), &mut RowStore::default());
         }
     }
 
@@ -281,7 +281,7 @@ mod tests {
         joiner.catch_up.handle_digest(&replica("c"), &page(&[("c", 5)]));
         assert!((0..6).all(|_| !joiner.tick()));
         joiner.receive("c", 0, 5);
-        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+        assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
@@ -299,7 +299,7 @@ mod tests {
         joiner
             .catch_up
             .handle_digest(&replica("b"), &ranged(Some("f"), Some("m")));
-        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+        assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
@@ -309,10 +309,10 @@ mod tests {
         joiner.catch_up.handle_digest(&replica("b"), &page(&claims));
         joiner.receive("b", 0, 1);
         assert!((0..6).all(|_| !joiner.tick()));
-        assert!(joiner.catch_up.teachers().eq([&replica("b")]));
+        assert!(joiner.catch_up.peers_ahead().eq([&replica("b")]));
         // The last window of the dead replica is over.
         joiner.catch_up.handle_digest(&replica("b"), &page(&claims[..1]));
-        assert!(joiner.tick() && !joiner.catch_up.gave_up());
+        assert!(joiner.tick() && !joiner.catch_up.has_timed_out());
     }
 
     #[test]
@@ -323,8 +323,8 @@ mod tests {
             joiner.receive("b", version, version + 1);
             assert!(!joiner.tick(), "{version} of 101");
         }
-        let patience = PATIENCE.as_millis() / TICK.as_millis();
+        let patience = PROGRESS_TIMEOUT.as_millis() / TICK.as_millis();
         assert!((1..patience).all(|_| !joiner.tick()));
-        assert!(joiner.tick() && joiner.catch_up.gave_up());
+        assert!(joiner.tick() && joiner.catch_up.has_timed_out());
     }
 }

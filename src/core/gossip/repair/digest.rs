@@ -6,69 +6,69 @@
 
 use std::time::Duration;
 
-use crate::gossip::codec::{self, Digest, DigestEntry, Interval, Received, Version};
+use crate::gossip::codec::{self, Digest, DigestEntry, Interval, ReceivedInterval, Version};
 use crate::gossip::config::ReplicationConfig;
-use crate::gossip::log::replica_logs::HeldLogs;
+use crate::gossip::log::replica_logs::ReplicaLogs;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::{OWN, Origin, Origins};
+use crate::gossip::rows::origin::{LOCAL, Origin, Origins};
 use crate::replica::ReplicaId;
 
 /// Received stretches shorter than this are sent again rather than sent around: another frame costs more
 /// than the rows of a few versions.
-const WORTH_SKIPPING: Version = 32;
+const SKIPPED_MIN: Version = 32;
 
 /// Nodes that hold the same tell each other so this often.
-const REST: Duration = Duration::from_secs(1);
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// With more former replicas than this, ticks list the active logs and cover the others in turn.
 const SHORT_HISTORY_MAX: usize = 16;
 
 /// Writes digests, a page a frame.
 #[derive(Debug)]
-pub(crate) struct Digests {
+pub(crate) struct DigestWriter {
     /// Bytes of a page for its entries.
-    room: usize,
+    page_bytes: usize,
     /// Most pages that a tick sends.
-    pages_a_tick: usize,
+    pages_per_tick: usize,
     /// Where the next digest begins: above the log of this replica.
     cursor: Option<ReplicaId>,
-    /// As `cursor`, for [`Digests::next_history_page`].
+    /// As `cursor`, for [`DigestWriter::next_history_page`].
     history_cursor: Option<ReplicaId>,
     /// When the last page of history was written.
-    history_sent: Duration,
+    history_sent_at: Duration,
     /// What the last tick had to send.
-    last: Vec<Digest>,
+    last_pages: Vec<Digest>,
     /// Since when ticks have had the same.
-    same_since: Duration,
+    unchanged_since: Duration,
 }
 
-impl Digests {
+impl DigestWriter {
     pub(crate) fn new(me: &ReplicaId, config: &ReplicationConfig) -> Self {
         Self {
-            room: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
-            pages_a_tick: config.digest_pages,
+            page_bytes: config.frame_bytes_max.saturating_sub(codec::digest_bytes(me)),
+            pages_per_tick: config.digest_pages,
             cursor: None,
             history_cursor: None,
-            history_sent: Duration::ZERO,
-            last: Vec::new(),
-            same_since: Duration::ZERO,
+            history_sent_at: Duration::ZERO,
+            last_pages: Vec::new(),
+            unchanged_since: Duration::ZERO,
         }
     }
 
     /// Returns the range pages of all logs.
-    pub(crate) fn whole(&self, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+    pub(crate) fn all_pages(&self, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
         self.range_pages((origins, logs), (None, None), usize::MAX)
     }
 
     /// Returns the pages that cover the same logs as the `page` of a peer.
-    pub(crate) fn reply_to(&self, page: &Digest, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+    pub(crate) fn reply_to(&self, page: &Digest, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
         if !is_list(page) {
             let range = (page.above.as_ref(), page.up_to.as_ref());
             return self.range_pages((origins, logs), range, usize::MAX);
         }
         let entries = page.entries.iter().map(|entry| {
             let known = origins.index_of(&entry.log);
-            let known = known.and_then(|index| Some(logs.of(index).describe(origins.get(index)?)));
+            let known = known.and_then(|index| Some(logs.get(index).describe(origins.get(index)?)));
             known.unwrap_or_else(|| DigestEntry {
                 log: entry.log.clone(),
                 confirmed: 0,
@@ -83,87 +83,87 @@ impl Digests {
     }
 
     /// Returns one range page that begins with `log`.
-    pub(crate) fn page_from(&self, log: &ReplicaId, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+    pub(crate) fn page_from(&self, log: &ReplicaId, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
         self.range_pages((origins, logs), (origins.before(log), None), 1)
     }
 
     /// Returns the pages of this tick. The next tick continues after them.
-    pub(crate) fn next_part(&mut self, origins: &Origins, logs: &HeldLogs, now: Duration) -> Vec<Digest> {
-        let pages = if origins.inactive() <= SHORT_HISTORY_MAX {
-            let pages = self.range_pages((origins, logs), (self.cursor.as_ref(), None), self.pages_a_tick);
+    pub(crate) fn next_pages(&mut self, origins: &Origins, logs: &ReplicaLogs, now: Duration) -> Vec<Digest> {
+        let pages = if origins.inactive_count() <= SHORT_HISTORY_MAX {
+            let pages = self.range_pages((origins, logs), (self.cursor.as_ref(), None), self.pages_per_tick);
             self.cursor = pages.last().and_then(|page| page.up_to.clone());
             pages
         } else {
             self.next_active_pages(origins, logs)
         };
-        if pages != self.last {
-            (self.last, self.same_since) = (pages.clone(), now);
+        if pages != self.last_pages {
+            (self.last_pages, self.unchanged_since) = (pages.clone(), now);
         }
         pages
     }
 
-    fn next_active_pages(&mut self, origins: &Origins, logs: &HeldLogs) -> Vec<Digest> {
+    fn next_active_pages(&mut self, origins: &Origins, logs: &ReplicaLogs) -> Vec<Digest> {
         let remaining = origins
             .active()
             .filter(|(_, origin)| Some(origin.id()) > self.cursor.as_ref());
         let entries = remaining.filter_map(|(index, origin)| {
-            if index == OWN || origin.is_live() {
-                Some(logs.of(index).describe(origin))
+            if index == LOCAL || origin.is_live() {
+                Some(logs.get(index).describe(origin))
             } else {
-                logs.of(index).digest_entry(origin)
+                logs.get(index).digest_entry(origin)
             }
         });
-        let (pages, is_truncated) = self.paginate(entries, self.pages_a_tick);
+        let (pages, is_truncated) = self.paginate(entries, self.pages_per_tick);
         let last = pages.iter().flatten().last().filter(|_| is_truncated);
         self.cursor = last.map(|entry| entry.log.clone());
         pages.into_iter().map(list_page).collect()
     }
 
-    /// Returns the next range page, if [`Digests::next_part`] omits the logs of former replicas: one per tick, or one per
-    /// [`REST`] while nothing changes.
+    /// Returns the next range page, if [`DigestWriter::next_pages`] omits the logs of former replicas: one per tick, or one per
+    /// [`IDLE_INTERVAL`] while nothing changes.
     pub(crate) fn next_history_page(
         &mut self,
         origins: &Origins,
-        logs: &HeldLogs,
+        logs: &ReplicaLogs,
         now: Duration,
     ) -> Vec<Digest> {
-        if origins.inactive() <= SHORT_HISTORY_MAX || self.rests(now) && now < self.history_sent + REST {
+        if origins.inactive_count() <= SHORT_HISTORY_MAX || self.is_idle(now) && now < self.history_sent_at + IDLE_INTERVAL {
             return Vec::new();
         }
         let pages = self.range_pages((origins, logs), (self.history_cursor.as_ref(), None), 1);
         self.history_cursor = pages.last().and_then(|page| page.up_to.clone());
-        self.history_sent = now;
+        self.history_sent_at = now;
         pages
     }
 
     /// Whether the `digest` of a peer says just what this node's does.
-    pub(crate) fn is_own(&self, digest: &Digest) -> bool {
-        self.last == std::slice::from_ref(digest)
+    pub(crate) fn matches_local(&self, digest: &Digest) -> bool {
+        self.last_pages == std::slice::from_ref(digest)
     }
 
     /// Whether this tick's digest would tell `peer` nothing: it has been the same for a while, the peer has said the same
     /// since, and was told lately. Whatever either of them then counts or learns changes its digest, and ends that.
-    pub(crate) fn is_needless(&self, peer: &Origin, now: Duration) -> bool {
-        let agrees = peer.agreed().is_some_and(|at| at > self.same_since);
-        let is_told = peer.digest_sent().is_some_and(|at| now < at + REST);
-        self.rests(now) && agrees && is_told
+    pub(crate) fn is_redundant(&self, peer: &Origin, now: Duration) -> bool {
+        let agrees = peer.in_sync_at().is_some_and(|at| at > self.unchanged_since);
+        let was_sent = peer.digest_sent_at().is_some_and(|at| now < at + IDLE_INTERVAL);
+        self.is_idle(now) && agrees && was_sent
     }
 
     /// Whether what this node holds has been the same for a while.
-    pub(crate) fn rests(&self, now: Duration) -> bool {
-        now >= self.same_since + REST
+    pub(crate) fn is_idle(&self, now: Duration) -> bool {
+        now >= self.unchanged_since + IDLE_INTERVAL
     }
 
     /// Returns at most `most` pages that cover the logs in `(above, up_to]` from the beginning.
     fn range_pages(
         &self,
-        (origins, logs): (&Origins, &HeldLogs),
+        (origins, logs): (&Origins, &ReplicaLogs),
         (above, up_to): (Option<&ReplicaId>, Option<&ReplicaId>),
-        most: usize,
+        max: usize,
     ) -> Vec<Digest> {
         let entries =
-            in_range(origins, above, up_to).filter_map(|(index, origin)| logs.of(index).digest_entry(origin));
-        let (mut pages, is_truncated) = self.paginate(entries, most);
+            in_range(origins, above, up_to).filter_map(|(index, origin)| logs.get(index).digest_entry(origin));
+        let (mut pages, is_truncated) = self.paginate(entries, max);
         if pages.is_empty() {
             pages.push(Vec::new());
         }
@@ -190,7 +190,7 @@ impl Digests {
     fn paginate(
         &self,
         entries: impl Iterator<Item = DigestEntry>,
-        most: usize,
+        max: usize,
     ) -> (Vec<Vec<DigestEntry>>, bool) {
         let mut pages: Vec<Vec<DigestEntry>> = Vec::new();
         let mut bytes = 0;
@@ -198,8 +198,8 @@ impl Digests {
             let cost = codec::entry_bytes(&entry);
             let count = pages.len();
             match pages.last_mut() {
-                Some(page) if bytes + cost <= self.room => page.push(entry),
-                Some(_) if count >= most => return (pages, true),
+                Some(page) if bytes + cost <= self.page_bytes => page.push(entry),
+                Some(_) if count >= max => return (pages, true),
                 _ => {
                     pages.push(vec![entry]);
                     bytes = 0;
@@ -232,7 +232,7 @@ pub(crate) fn missing_ranges<'a>(
     peer: OriginIndex,
     page: &'a Digest,
     origins: &'a Origins,
-    logs: &'a HeldLogs,
+    logs: &'a ReplicaLogs,
 ) -> impl Iterator<Item = (OriginIndex, Interval)> + 'a {
     let (listed, ranged) = if is_list(page) {
         let known = page
@@ -253,8 +253,8 @@ pub(crate) fn missing_ranges<'a>(
     covered
         .filter(move |(index, _)| *index != peer)
         .flat_map(|(index, origin)| {
-            let given = logs.of(index).relayable(origin.is_live());
-            let gaps = stretches_missing(given, entry_of(page, origin.id()));
+            let relayable = logs.get(index).relayable_to(origin.is_live());
+            let gaps = find_gaps(relayable, entry_of(page, origin.id()));
             gaps.into_iter().map(move |gap| (index, gap))
         })
 }
@@ -269,21 +269,21 @@ fn in_range<'a>(
 }
 
 /// Whether this node lacks something of a log that somebody holds up to `claimed`.
-pub(crate) fn lacks(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &HeldLogs) -> bool {
+pub(crate) fn lacks(log: &ReplicaId, claimed: Version, origins: &Origins, logs: &ReplicaLogs) -> bool {
     match origins.index_of(log) {
-        Some(OWN) => false,
-        Some(index) => logs.of(index).held() < claimed,
+        Some(LOCAL) => false,
+        Some(index) => logs.get(index).confirmed() < claimed,
         None => claimed > 0,
     }
 }
 
 /// Up to where a digest says that the log of `owner` is held.
-pub(crate) fn claimed_of(digest: &Digest, owner: &ReplicaId) -> Version {
+pub(crate) fn claimed_version(digest: &Digest, owner: &ReplicaId) -> Version {
     entry_of(digest, owner).map_or(0, |entry| entry.confirmed)
 }
 
 /// Whether a digest says that something of the log of `owner` is held.
-pub(crate) fn lists(digest: &Digest, owner: &ReplicaId) -> bool {
+pub(crate) fn has_entry(digest: &Digest, owner: &ReplicaId) -> bool {
     entry_of(digest, owner).is_some()
 }
 
@@ -298,15 +298,15 @@ fn entry_of<'a>(digest: &'a Digest, owner: &ReplicaId) -> Option<&'a DigestEntry
 
 /// The stretches of a log up to `given` that a peer lacks by its digest. What it received beyond its claim
 /// is skipped if all that the stretch waits for can be given from here; otherwise it would wait in vain.
-fn stretches_missing(given: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
+fn find_gaps(relayable: Version, entry: Option<&DigestEntry>) -> Vec<Interval> {
     let mut after = entry.map_or(0, |entry| entry.confirmed);
     let mut missing = Vec::new();
-    for Received {
+    for ReceivedInterval {
         interval,
         complete_at,
     } in entry.into_iter().flat_map(|entry| &entry.received)
     {
-        if *complete_at > given || interval.to - interval.after < WORTH_SKIPPING {
+        if *complete_at > relayable || interval.to - interval.after < SKIPPED_MIN {
             continue;
         }
         if after < interval.after {
@@ -317,8 +317,8 @@ fn stretches_missing(given: Version, entry: Option<&DigestEntry>) -> Vec<Interva
         }
         after = after.max(interval.to);
     }
-    if after < given {
-        missing.push(Interval { after, to: given });
+    if after < relayable {
+        missing.push(Interval { after, to: relayable });
     }
     missing
 }

@@ -12,7 +12,7 @@ use crate::replica::ReplicaId;
 pub(crate) const REPLY_FRAMES_MAX: usize = 32;
 
 /// The last frame of a reply may overtake the others, so its receiver waits this long for the missing ones.
-const REORDERING: Duration = Duration::from_millis(2);
+const REORDERING_WAIT: Duration = Duration::from_millis(2);
 
 /// The receiver's side: decides which truncated replies to continue.
 #[derive(Debug, Default)]
@@ -26,23 +26,23 @@ pub(crate) struct Continuations {
 
 impl Continuations {
     /// Counts a frame that brought new versions.
-    pub(crate) fn note_useful_frame(&mut self) {
+    pub(crate) fn record_useful_frame(&mut self) {
         self.useful_frames += 1;
     }
 
     /// Records that a useful frame of `peer` ended a reply in `log`.
-    pub(crate) fn note_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
-        self.truncated = Some((peer, log, now + REORDERING));
+    pub(crate) fn record_truncation(&mut self, peer: OriginIndex, log: ReplicaId, now: Duration) {
+        self.truncated = Some((peer, log, now + REORDERING_WAIT));
     }
 
-    /// Returns when [`Continuations::take_due`] must be called.
+    /// Returns when [`Continuations::take_ready`] must be called.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         self.truncated.as_ref().map(|(.., at)| *at)
     }
 
     /// Returns the peer and the log of a reply to continue: one that has arrived, and most of which was new. Of several
     /// replies with the same rows, only one is therefore continued.
-    pub(crate) fn take_due(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
+    pub(crate) fn take_ready(&mut self, now: Duration) -> Option<(OriginIndex, ReplicaId)> {
         let is_complete = self.useful_frames >= REPLY_FRAMES_MAX;
         let (peer, log, _) = self.truncated.take_if(|(.., at)| is_complete || *at <= now)?;
         if self.useful_frames <= REPLY_FRAMES_MAX / 2 {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use weir_rules::{Companion, Now, RowKey};
+use weir_rules::{CompanionKind, Now, RowKey};
 
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
@@ -18,12 +18,12 @@ const SLOTS_PER_TICK: u32 = 1 << 14;
 
 /// The progress of a search through the counter table.
 #[derive(Default)]
-pub(super) struct Search {
+pub(super) struct HoldScan {
     starts_at: Option<Duration>,
     cursor: Option<u32>,
 }
 
-impl Search {
+impl HoldScan {
     pub(super) fn schedule(&mut self, now: Now) {
         self.starts_at.get_or_insert(now.monotonic + REFUND_AFTER);
     }
@@ -31,9 +31,9 @@ impl Search {
 
 impl Replication {
     /// The count of `subject` in the row of `key` has risen.
-    pub(super) fn note_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
-        if key.rule.companion_kind() == Some(Companion::Holds) && self.is_dead(subject) {
-            self.abandoned.schedule(now);
+    pub(super) fn check_holds(&mut self, key: &RowKey, subject: OriginIndex, now: Now) {
+        if key.rule.companion_kind() == Some(CompanionKind::Holds) && self.is_dead(subject) {
+            self.hold_scan.schedule(now);
         }
     }
 
@@ -42,14 +42,14 @@ impl Replication {
     }
 
     pub(super) fn refund_abandoned_holds(&mut self, now: Now) {
-        let search = &mut self.abandoned;
-        let start = || search.starts_at.take_if(|at| *at <= now.monotonic).map(|_| 0);
-        let Some(from) = search.cursor.or_else(start) else {
+        let scan = &mut self.hold_scan;
+        let start = || scan.starts_at.take_if(|at| *at <= now.monotonic).map(|_| 0);
+        let Some(from) = scan.cursor.or_else(start) else {
             return;
         };
         let mut rows = Vec::new();
-        self.abandoned.cursor = self.counters.for_live_in(from, SLOTS_PER_TICK, |row, view| {
-            let is_holds = view.key.rule.companion_kind() == Some(Companion::Holds);
+        self.hold_scan.cursor = self.counters.for_live_in(from, SLOTS_PER_TICK, |row, view| {
+            let is_holds = view.key.rule.companion_kind() == Some(CompanionKind::Holds);
             rows.extend(is_holds.then_some((row, view.key)));
         });
         for (row, key) in rows {
@@ -59,7 +59,7 @@ impl Replication {
                 .map_or_else(Vec::new, |state| state.peers().to_vec());
             for peer in peers {
                 if self.is_dead(peer.origin())
-                    && let Some(refunds) = self.find_or_make(&key.companion(Companion::Refunds), now)
+                    && let Some(refunds) = self.find_or_insert(&key.companion(CompanionKind::Refunds), now)
                 {
                     self.merge_count(refunds, peer.origin(), peer.count(), now);
                 }

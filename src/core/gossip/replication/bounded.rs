@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weir_rules::{Now, RowKey, UnixMillis};
 
 use super::Replication;
-use crate::bounded::{Answer, Ask, Escrow, Logs, Outcome, ShareTable, transfer};
+use crate::bounded::{TokenReply, TokenRequest, Escrow, LogProgress, EscrowChanges, ShareTable, transfer};
 use crate::gossip::codec::{Transfer, TransferKind};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
@@ -14,37 +14,37 @@ use crate::replica::ReplicaId;
 impl Replication {
     pub(super) fn handle_transfers(&mut self, sender: Option<OriginIndex>, transfers: &[Transfer], now: Now) {
         let live = |sender: &OriginIndex| self.origins.get(*sender).is_some_and(Origin::is_live);
-        let Some(sender) = sender.filter(live).filter(|_| self.transfers.are_open()) else {
+        let Some(sender) = sender.filter(live).filter(|_| self.transfers.is_enabled()) else {
             return;
         };
         for Transfer { key, kind } in transfers {
             match kind {
                 TransferKind::Ask(ask) => {
-                    let answer = self.answer_ask(sender, key, *ask, now);
-                    self.transfers.tell(sender, *key, TransferKind::Answer(answer));
+                    let answer = self.handle_token_request(sender, key, *ask, now);
+                    self.transfers.send(sender, *key, TransferKind::Answer(answer));
                 }
                 TransferKind::Answer(answer) => {
-                    let (transfers, known) = self.transfers_and_known();
-                    transfers.handle_answer(known, sender, key, *answer, now);
+                    let (transfers, known) = self.borrow_transfers();
+                    transfers.handle_reply(known, sender, key, *answer, now);
                 }
             }
         }
     }
 
-    fn answer_ask(&mut self, asker: OriginIndex, key: &RowKey, ask: Ask, now: Now) -> Answer {
+    fn handle_token_request(&mut self, requester: OriginIndex, key: &RowKey, ask: TokenRequest, now: Now) -> TokenReply {
         if key.window.start > now.wall {
             // The peer's clock is ahead. There will be something to give.
-            return transfer::nothing(false);
+            return transfer::zero_grant(false);
         }
         if key.window.end <= now.wall {
-            return transfer::nothing(true);
+            return transfer::zero_grant(true);
         }
-        let Some(row) = self.find_or_make(key, now) else {
+        let Some(row) = self.find_or_insert(key, now) else {
             // No row, no rights: there is none to be had where the table is full.
-            return transfer::nothing(true);
+            return transfer::zero_grant(true);
         };
-        let (transfers, known) = self.transfers_and_known();
-        transfers.handle_ask(known, asker, row, ask, now)
+        let (transfers, known) = self.borrow_transfers();
+        transfers.handle_request(known, requester, row, ask, now)
     }
 
     /// Lets rights move: `shares` says what this replica holds, and what rows begin with from now on. Called once,
@@ -55,14 +55,14 @@ impl Replication {
     }
 
     /// Lets `escrow` do what is due at `now`, and tells the rows what came of it. Cheap when nothing is due.
-    pub fn advance_escrow(&mut self, escrow: &mut Escrow, now: UnixMillis) -> Outcome {
+    pub fn advance_escrow(&mut self, escrow: &mut Escrow, now: UnixMillis) -> EscrowChanges {
         if escrow.awaits_release()
             && let Some(version) = self.released_version()
         {
             escrow.handle_released(version, self);
         }
         if !escrow.is_due(now) {
-            return Outcome::default();
+            return EscrowChanges::default();
         }
         let outcome = escrow.advance(now, self);
         // Rows that exist are told here. New ones ask the table of shares, which has been replaced before.
@@ -81,8 +81,8 @@ impl Replication {
     /// A share of the windows that start at `start` was decided: rows that were made before get theirs, and
     /// whoever was told that there is nothing here hears that there is.
     pub fn reassess(&mut self, start: UnixMillis) {
-        let (transfers, known) = self.transfers_and_known();
-        transfers.reassess(known, start);
+        let (transfers, known) = self.borrow_transfers();
+        transfers.apply_share(known, start);
     }
 
     /// From now on the rows of these replicas are this one's own, whose wills it has executed: it spends what
@@ -93,19 +93,19 @@ impl Replication {
     /// it is known what the others consumed. Rows that look for rights are told at once; the others when they
     /// run low.
     pub fn inherit(&mut self, replicas: &[ReplicaId]) {
-        let (transfers, known) = self.transfers_and_known();
+        let (transfers, known) = self.borrow_transfers();
         transfers.inherit(known, replicas);
     }
 
     /// These replicas have inherited: that they were empty proves nothing any more.
     pub fn note_heirs(&mut self, heirs: &[ReplicaId]) {
-        let (transfers, known) = self.transfers_and_known();
-        transfers.note_heirs(known, heirs);
+        let (transfers, known) = self.borrow_transfers();
+        transfers.record_successors(known, heirs);
     }
 }
 
 /// What wills have to know of logs.
-impl Logs for Replication {
+impl LogProgress for Replication {
     fn held(&self, log: &ReplicaId) -> u64 {
         Replication::held(self, log)
     }

@@ -1,11 +1,11 @@
 //! Takes in the rows that request threads changed or wait for.
 
-use weir_rules::{Companion, Now, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, Now, SyncMode, UnixMillis};
 
 use super::Replication;
 use crate::gossip::push::load::UNBATCHED_NODES_MAX;
-use crate::gossip::push::unsent::{LONG_WINDOW, Stakes};
-use crate::gossip::push::urgency::{Change, Urgency};
+use crate::gossip::push::unsent::{LONG_WINDOW, PushContext};
+use crate::gossip::push::urgency::{RowChange, PushUrgency};
 use crate::gossip::rows::row::RowState;
 use crate::table::{RowRef, RowView};
 
@@ -13,7 +13,7 @@ use crate::table::{RowRef, RowView};
 const CHANGES_MAX: usize = 1 << 14;
 
 /// Requests taken in one go that wanted rights: as many as the list holds.
-const WANTED_MAX: usize = 1 << 12;
+const DEMANDS_MAX: usize = 1 << 12;
 
 impl Replication {
     /// Takes in the rows that request threads changed.
@@ -22,71 +22,71 @@ impl Replication {
     }
 
     /// Like [`Replication::take_changes`]. The levels of buckets wait for the tick unless they `are_levels_due`.
-    pub(super) fn take_changes_with(&mut self, are_levels_due: bool, now: Now) {
+    pub(super) fn take_changes_with(&mut self, push_levels: bool, now: Now) {
         for _ in 0..CHANGES_MAX {
             let Some(row) = self.counters.take_changed() else {
-                self.changes_left = false;
+                self.has_more_changes = false;
                 return;
             };
             if let Some(view) = self.counters.view(row) {
-                self.settle_row(row, view.until);
-                self.note_unsent(row, &view, now);
-                let is_level = || view.key.rule.companion_kind() == Some(Companion::Level);
-                if are_levels_due && is_level() && view.replicated && view.own > view.published {
-                    self.unsent.list(row, Urgency::Due, &mut self.rows);
+                self.track_row(row, view.until);
+                self.queue_unsent(row, &view, now);
+                let is_level = || view.key.rule.companion_kind() == Some(CompanionKind::BucketLevel);
+                if push_levels && is_level() && view.replicated && view.own > view.published {
+                    self.unsent.enqueue(row, PushUrgency::Now, &mut self.rows);
                 }
                 self.release_previous(&view, now);
                 if view.bounded {
-                    let (transfers, known) = self.transfers_and_known();
-                    transfers.look_ahead(known, row, &view, now);
+                    let (transfers, known) = self.borrow_transfers();
+                    transfers.prefetch_tokens(known, row, &view, now);
                 } else {
                     self.leases.handle_count(&self.counters, row, &view, true, now);
                 }
             }
         }
-        self.changes_left = true;
-        self.backlog = true;
+        self.has_more_changes = true;
+        self.has_backlog = true;
     }
 
     /// Looks for the rights that requests found too few of, and for the leases that they wait for.
-    pub(super) fn take_wanted(&mut self, now: Now) {
-        for _ in 0..WANTED_MAX {
-            let Some(row) = self.counters.waiting().take_announced() else {
+    pub(super) fn take_demands(&mut self, now: Now) {
+        for _ in 0..DEMANDS_MAX {
+            let Some(row) = self.counters.waiting().take_demand_change() else {
                 break;
             };
             if let Some(view) = self.counters.view(row) {
-                self.settle_row(row, view.until);
+                self.track_row(row, view.until);
             }
             self.leases.handle_demand(&self.counters, row, now);
         }
         self.leases.handle_pool_changes(&self.counters, now);
         let mut rows = Vec::new();
-        for _ in 0..WANTED_MAX {
-            let Some(short) = self.counters.take_wanted() else {
+        for _ in 0..DEMANDS_MAX {
+            let Some(shortfall) = self.counters.take_wanted() else {
                 break;
             };
-            let Some(view) = self.counters.view(short.row) else {
+            let Some(view) = self.counters.view(shortfall.row) else {
                 continue;
             };
-            self.settle_row(short.row, view.until);
+            self.track_row(shortfall.row, view.until);
             if !view.bounded {
-                self.leases.handle_demand(&self.counters, short.row, now);
-            } else if self.transfers.are_possible() {
-                self.transfers.note_wanted(short, now);
-                rows.push(short.row);
+                self.leases.handle_demand(&self.counters, shortfall.row, now);
+            } else if self.transfers.has_shares() {
+                self.transfers.record_demand(shortfall, now);
+                rows.push(shortfall.row);
             }
         }
-        self.backlog |= rows.len() == WANTED_MAX;
+        self.has_backlog |= rows.len() == DEMANDS_MAX;
         rows.sort_unstable();
         rows.dedup();
-        let (transfers, known) = self.transfers_and_known();
+        let (transfers, known) = self.borrow_transfers();
         for row in rows {
-            transfers.look_for_wanted(known, row, now);
+            transfers.request_for_demand(known, row, now);
         }
     }
 
     /// Lists `row` for the push that its unsent hits call for.
-    pub(super) fn note_unsent(&mut self, row: RowRef, view: &RowView, now: Now) {
+    pub(super) fn queue_unsent(&mut self, row: RowRef, view: &RowView, now: Now) {
         if !view.replicated || view.own <= view.published {
             return;
         }
@@ -94,50 +94,50 @@ impl Replication {
             .key
             .rule
             .companion_kind()
-            .filter(|kind| *kind != Companion::Holds)
+            .filter(|kind| *kind != CompanionKind::Holds)
         {
             let urgency = self.companion_urgency(kind, view, now);
-            return self.unsent.list(row, urgency, &mut self.rows);
+            return self.unsent.enqueue(row, urgency, &mut self.rows);
         }
-        let stakes = Stakes {
+        let context = PushContext {
             total: self.counters.weight(view, now.wall),
             replicas: self.replicas(),
             has_peers: self.origins.has_peers(),
             has_granted: view.bounded && self.transfers.has_granted(row),
         };
-        let urgency = match self.unsent.urgency(view, stakes, now.wall) {
-            urgency @ (Urgency::Due | Urgency::Batchable) => {
-                let is_loaded = !self.leaving && self.note_push(view, now);
+        let urgency = match self.unsent.urgency(view, context, now.wall) {
+            urgency @ (PushUrgency::Now | PushUrgency::Batchable) => {
+                let is_loaded = !self.is_leaving && self.record_push(view, now);
                 let is_leased = || {
                     let row = self.counters.leased_row(row, now.wall);
                     self.counters.is_leased(view.key.rule)
                         && row.is_some_and(|row| view.own <= row.lease.ceiling)
                 };
-                if is_loaded && urgency == Urgency::Batchable && is_leased() {
-                    Urgency::Dirty
+                if is_loaded && urgency == PushUrgency::Batchable && is_leased() {
+                    PushUrgency::NextTick
                 } else {
-                    Urgency::Due
+                    PushUrgency::Now
                 }
             }
-            Urgency::Held if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) => {
-                Urgency::Dirty
+            PushUrgency::HeldBack if view.until > view.key.window.end && self.counters.is_reported(view.key.rule) => {
+                PushUrgency::NextTick
             }
-            Urgency::Held
-                if stakes.replicas > 1 && view.key.window.end >= view.key.window.start.plus(LONG_WINDOW) =>
+            PushUrgency::HeldBack
+                if context.replicas > 1 && view.key.window.end >= view.key.window.start.plus(LONG_WINDOW) =>
             {
                 return self.unsent.defer(row, now.monotonic, &mut self.rows);
             }
             urgency => urgency,
         };
-        self.unsent.list(row, urgency, &mut self.rows);
+        self.unsent.enqueue(row, urgency, &mut self.rows);
     }
 
     /// Counts a due row toward the load, and returns whether pushes are batched.
-    fn note_push(&mut self, view: &RowView, now: Now) -> bool {
-        if view.limit.is_none() || self.counters.lead().of() <= UNBATCHED_NODES_MAX {
+    fn record_push(&mut self, view: &RowView, now: Now) -> bool {
+        if view.limit.is_none() || self.counters.lead().nodes() <= UNBATCHED_NODES_MAX {
             return false;
         }
-        self.push_load.note_due(view.key.key, now.monotonic);
+        self.push_load.record_urgent(view.key.key, now.monotonic);
         self.update_batching(now);
         self.counters.is_batching()
     }
@@ -146,29 +146,29 @@ impl Replication {
     pub(super) fn update_batching(&self, now: Now) {
         let is_loaded = self.push_load.is_loaded(now.monotonic);
         self.counters
-            .batch_first_half(is_loaded && self.leases.bind_all_nodes());
+            .set_batching(is_loaded && self.leases.covers_all_nodes());
     }
 
     /// Returns when a companion row is sent. It is never held back.
-    fn companion_urgency(&self, kind: Companion, view: &RowView, now: Now) -> Urgency {
+    fn companion_urgency(&self, kind: CompanionKind, view: &RowView, now: Now) -> PushUrgency {
         let is_significant = || {
             let parent = self.counters.find(&self.counters.parent(&view.key)?)?;
             let parent = self.counters.view(parent)?;
             let unsent = view.own - view.published;
             let used = self.counters.weight(&parent, now.wall);
-            let change = Change::of_refunds(unsent, used, parent.limit?, self.replicas());
-            Some(change.urgency(self.config.significance) == Urgency::Due)
+            let change = RowChange::from_refunds(unsent, used, parent.limit?, self.replicas());
+            Some(change.urgency(self.config.significance) == PushUrgency::Now)
         };
-        let is_due = match kind {
-            Companion::Refunds => is_significant().unwrap_or(false),
-            Companion::Holds | Companion::Generation => true,
-            Companion::Denials | Companion::Ban | Companion::Lift => true,
-            Companion::Level | Companion::StatedLimit | Companion::Metered => false,
+        let is_urgent = match kind {
+            CompanionKind::Refunds => is_significant().unwrap_or(false),
+            CompanionKind::Holds | CompanionKind::HoldGeneration => true,
+            CompanionKind::Denials | CompanionKind::Ban | CompanionKind::Unban => true,
+            CompanionKind::BucketLevel | CompanionKind::RequestLimit | CompanionKind::Metered => false,
         };
-        if self.leaving || is_due && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
-            Urgency::Due
+        if self.is_leaving || is_urgent && self.origins.has_peers() && view.mode != Some(SyncMode::Local) {
+            PushUrgency::Now
         } else {
-            Urgency::Dirty
+            PushUrgency::NextTick
         }
     }
 
@@ -186,27 +186,27 @@ impl Replication {
         };
         let previous = self.counters.view(row).filter(|previous| previous.replicated);
         if previous.is_some_and(|previous| previous.own > previous.published) {
-            self.unsent.list(row, Urgency::Dirty, &mut self.rows);
+            self.unsent.enqueue(row, PushUrgency::NextTick, &mut self.rows);
         }
     }
 
     /// Makes `row` the tenant of its slot here, and drops the state of an evicted predecessor.
-    pub(super) fn settle_row(&mut self, row: RowRef, window_end: UnixMillis) {
-        if let Some(former) = self.rows.settle(row, window_end) {
-            self.note_removal(former.row_in(row.slot), &former);
+    pub(super) fn track_row(&mut self, row: RowRef, window_end: UnixMillis) {
+        if let Some(old) = self.rows.insert(row, window_end) {
+            self.record_removal(old.row_ref(row.slot), &old);
         }
     }
 
     /// Drops the state of `row`, which has expired or was evicted. Its positions in logs are empty from now on.
     pub(super) fn drop_row(&mut self, row: RowRef) {
-        if let Some(former) = self.rows.remove(row) {
-            self.note_removal(row, &former);
+        if let Some(old) = self.rows.remove(row) {
+            self.record_removal(row, &old);
         }
     }
 
-    fn note_removal(&mut self, row: RowRef, former: &RowState) {
+    fn record_removal(&mut self, row: RowRef, old: &RowState) {
         self.transfers.drop_row(row);
         self.confirmations.drop_row(row);
-        self.origins.note_removal(former);
+        self.origins.record_removal(old);
     }
 }

@@ -6,10 +6,10 @@ use weir_rules::Now;
 
 use super::Replication;
 use crate::bounded::transfer::TransferStats;
-use crate::gossip::audit::AuditReading;
+use crate::gossip::audit::AuditReport;
 use crate::gossip::codec::Version;
-use crate::gossip::rows::origin::{OWN, Origin};
-use crate::gossip::status::{Claim, Kept, PeerStatus, ReplicationStats};
+use crate::gossip::rows::origin::{LOCAL, Origin};
+use crate::gossip::status::{LogClaim, StateSizes, PeerStatus, ReplicationStats};
 use crate::lease::LeaseHealth;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
@@ -34,7 +34,7 @@ impl Replication {
     /// Whether something is due that the pacer still holds back.
     #[must_use]
     pub fn has_due(&self) -> bool {
-        self.unsent.has_due()
+        self.unsent.has_urgent()
     }
 
     /// Whether restored rows are still to be told.
@@ -60,35 +60,35 @@ impl Replication {
     /// Whether it waited in vain for something that a peer claimed when it joined, or for any peer's word.
     #[must_use]
     pub fn misses_counts(&self) -> bool {
-        self.catch_up.gave_up()
+        self.catch_up.has_timed_out()
     }
 
     /// Whether every live peer has said, by digest, that it holds all that this node counted.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
-        let top = self.logs.of(OWN).held();
-        let is_told = self.unsent.is_empty() && !self.has_untold();
-        is_told
+        let newest = self.logs.get(LOCAL).confirmed();
+        let is_sent = self.unsent.is_empty() && !self.has_untold();
+        is_sent
             && self
                 .origins
                 .live()
-                .all(|(_, origin)| origin.acknowledged() >= top)
+                .all(|(_, origin)| origin.acknowledged() >= newest)
     }
 
     /// The end of our log, once everything that was counted before [`Replication::handle_leave`] stands in it:
     /// what a will names as its final version. `None` before, and while not leaving.
     #[must_use]
     pub fn released_version(&self) -> Option<Version> {
-        let is_released = self.leaving && !self.changes_left && self.unsent.is_empty();
-        is_released.then(|| self.logs.of(OWN).held())
+        let is_released = self.is_leaving && !self.has_more_changes && self.unsent.is_empty();
+        is_released.then(|| self.logs.get(LOCAL).confirmed())
     }
 
     /// Up to where nothing of the log of `replica` is missing here; of our own log, its newest version.
     #[must_use]
     pub fn held(&self, replica: &ReplicaId) -> Version {
         match self.origins.index_of(replica) {
-            Some(OWN) => self.logs.of(OWN).held(),
-            Some(index) => self.logs.of(index).held_whole(),
+            Some(LOCAL) => self.logs.get(LOCAL).confirmed(),
+            Some(index) => self.logs.get(index).complete_to(),
             None => 0,
         }
     }
@@ -99,20 +99,20 @@ impl Replication {
         let index = self.origins.index_of(replica);
         index
             .and_then(|index| self.origins.get(index))
-            .map_or(0, Origin::rows)
+            .map_or(0, Origin::row_count)
     }
 
     /// The counts of `row` by replica: ours as counted so far, and each peer's as heard.
     #[must_use]
     pub fn counts(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
-        self.parts().counts(row)
+        self.view().counts(row)
     }
 
     /// What each replica is known to have granted of `row`, in bounded mode: it is in that replica's count, and
     /// admitted by nobody before it is in another's.
     #[must_use]
     pub fn granted(&self, row: RowRef) -> Vec<(ReplicaId, u64)> {
-        self.parts().granted(row)
+        self.view().granted(row)
     }
 
     /// The replicated state of `row` as the textbook G-Counter (Shapiro et al. 2011), to be compared or merged
@@ -129,15 +129,15 @@ impl Replication {
 
     /// What the windows that are over came to.
     #[must_use]
-    pub fn audit(&self) -> &Arc<AuditReading> {
-        self.audit.reading()
+    pub fn audit(&self) -> &Arc<AuditReport> {
+        self.audit.report()
     }
 
     /// The peers as seen from here, live first, in the order of their ids.
     #[must_use]
     pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
         let all = self.origins.sorted().map(|(index, _)| index);
-        self.parts().peers(all, now)
+        self.view().peers(all, now)
     }
 
     /// As [`Replication::peers`], but only those among `replicas`: former replicas can be thousands.
@@ -149,7 +149,7 @@ impl Replication {
         now: Now,
     ) -> Vec<PeerStatus> {
         let known = replicas.filter_map(|replica| self.origins.index_of(replica));
-        self.parts().peers(known, now)
+        self.view().peers(known, now)
     }
 
     /// Returns the state of burst protection.
@@ -167,31 +167,31 @@ impl Replication {
 
     /// What this replica claims of every log, its own first.
     #[must_use]
-    pub fn claims(&self) -> Vec<Claim> {
-        self.parts().claims()
+    pub fn claims(&self) -> Vec<LogClaim> {
+        self.view().claims()
     }
 
     /// How much this replica keeps.
     #[must_use]
-    pub fn kept(&self) -> Kept {
-        let kept = self.parts().kept();
-        let (unsent, unplaced) = self.unsent.unsent_and_unplaced();
-        Kept {
+    pub fn kept(&self) -> StateSizes {
+        let sizes = self.view().sizes();
+        let (unsent, unplaced) = self.unsent.sizes();
+        StateSizes {
             unsent,
-            unplaced: kept.unplaced + unplaced,
+            unplaced: sizes.unplaced + unplaced,
             outbox: self.outbox.len(),
-            ..kept
+            ..sizes
         }
     }
 
     /// Totals for metrics.
     #[must_use]
     pub fn stats(&self) -> ReplicationStats {
-        let (repairs, digests) = self.outbox.repairs_and_digests();
+        let (repairs, digests) = self.outbox.sent_counts();
         ReplicationStats {
             repairs,
             digests,
-            rows: self.rows.known() as u64,
+            rows: self.rows.row_count() as u64,
             frame_version: self.outbox.frame_version(),
             ..self.stats
         }

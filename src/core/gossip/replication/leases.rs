@@ -6,29 +6,29 @@ use super::Replication;
 use crate::gossip::codec::{self, COUNT_MAX, Confirmation, FrameError};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::rows::origin::Origin;
-use crate::gossip::rows::row::Merge;
+use crate::gossip::rows::row::MergeResult;
 use crate::replica::ReplicaId;
 
 impl Replication {
     pub(super) fn handle_leases(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let frame = codec::decode_leases(frame)?;
-        let Some(sender) = self.hear_from_live(&frame.sender, frame.sent_at, now)? else {
+        let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
         };
         // A node gives up its implicit lease by storing an explicit one, which needs a row.
         for (key, message) in &frame.messages {
-            if message.is_recall() && self.is_current(key, now) {
-                self.find_or_make(key, now);
+            if message.is_recall() && self.is_active_window(key, now) {
+                self.find_or_insert(key, now);
             }
         }
-        let (leases, known) = self.leases_and_known();
+        let (leases, known) = self.borrow_leases();
         leases.handle_frame(known, sender, &frame, now);
         Ok(())
     }
 
     pub(super) fn handle_confirmations(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let frame = codec::decode_confirmations(frame)?;
-        let Some(sender) = self.hear_from_live(&frame.sender, frame.sent_at, now)? else {
+        let Some(sender) = self.record_live_sender(&frame.sender, frame.sent_at, now)? else {
             return Ok(());
         };
         let requests = frame
@@ -50,16 +50,16 @@ impl Replication {
         if key.window.start > now.wall.plus(self.config.max_clock_skew) {
             return None;
         }
-        let row = if count > 0 && self.is_current(&key, now) {
-            self.find_or_make(&key, now)
+        let row = if count > 0 && self.is_active_window(&key, now) {
+            self.find_or_insert(&key, now)
         } else {
             self.counters.find(&key)
         };
         if let Some(row) = row
             && count > 0
-            && self.merge_count(row, sender, count, now) != Merge::Known
+            && self.merge_count(row, sender, count, now) != MergeResult::Unchanged
         {
-            self.confirmations.note_told(sender, row);
+            self.confirmations.record_unlogged(sender, row);
         }
         let own = row
             .and_then(|row| self.counters.view(row))
@@ -71,18 +71,18 @@ impl Replication {
         })
     }
 
-    fn hear_from_live(
+    fn record_live_sender(
         &mut self,
         sender: &ReplicaId,
         sent_at: UnixMillis,
         now: Now,
     ) -> Result<Option<OriginIndex>, FrameError> {
-        let sender = self.hear_from(sender, sent_at, now)?;
+        let sender = self.record_sender(sender, sent_at, now)?;
         Ok(sender.filter(|sender| self.origins.get(*sender).is_some_and(Origin::is_live)))
     }
 
     /// Returns whether requests can count in the window of `key` now or soon.
-    fn is_current(&self, key: &RowKey, now: Now) -> bool {
+    fn is_active_window(&self, key: &RowKey, now: Now) -> bool {
         key.window.start <= now.wall.plus(self.config.max_clock_skew)
             && now.wall < self.counters.until(key.rule, key.window)
     }

@@ -23,28 +23,28 @@ use rand::rngs::SmallRng;
 use weir_rules::{FRAME_VERSION_LEASES, Now, UnixMillis};
 
 use super::audit::Audit;
-use super::clock_steps::{TimeNotice, TimeWatch};
+use super::clock_steps::{TimeNotice, ClockMonitor};
 use super::codec::{self, Body, FrameError};
 use super::config::ReplicationConfig;
 use super::confirmations::Confirmations;
-use super::log::replica_logs::HeldLogs;
+use super::log::replica_logs::ReplicaLogs;
 use super::log::version_log::OriginIndex;
 use super::push::load::PushLoad;
-use super::push::unsent::Unsent;
+use super::push::unsent::PushQueue;
 use super::repair::catch_up::CatchUp;
-use super::repair::digest::Digests;
+use super::repair::digest::DigestWriter;
 use super::repair::flow_control::{Continuations, DeferredDigests};
-use super::rows::context::Known;
+use super::rows::context::KnownState;
 use super::rows::origin::Origins;
 use super::rows::store::RowStore;
 use super::send::outbox::{Outbox, Transmit};
-use super::snapshot::Restored;
-use super::status::{Parts, ReplicationStats};
-use crate::bounded::transfer::Transfers;
+use super::snapshot::RestoredRows;
+use super::status::{StateView, ReplicationStats};
+use crate::bounded::transfer::TokenTransfers;
 use crate::counters::Counters;
 use crate::lease::peers::stall::GossipStatus;
-use crate::lease::{Leases, Support};
-use crate::membership::View;
+use crate::lease::{Leases, LeaseSupport};
+use crate::membership::ClusterView;
 use crate::replica::ReplicaId;
 use crate::table::RowRef;
 
@@ -58,35 +58,35 @@ pub struct Replication {
     /// Who counted how much of each row.
     rows: RowStore,
     /// Where rows stand in each replica's log, and what is missing there.
-    logs: HeldLogs,
+    logs: ReplicaLogs,
     /// Which rows leave when.
-    unsent: Unsent,
+    unsent: PushQueue,
     push_load: PushLoad,
     /// Frames that leave.
     outbox: Outbox,
-    digests: Digests,
+    digests: DigestWriter,
     continuations: Continuations,
-    deferred: DeferredDigests,
+    deferred_digests: DeferredDigests,
     catch_up: CatchUp,
     /// How rights to bounded rows move.
-    transfers: Transfers,
+    transfers: TokenTransfers,
     /// Burst protection in gossip mode.
     leases: Leases,
     confirmations: Confirmations,
     /// What is left to tell of a former life.
-    restored: Restored,
-    abandoned: abandoned_holds::Search,
+    restored: RestoredRows,
+    hold_scan: abandoned_holds::HoldScan,
     /// What windows that are over came to.
     audit: Audit,
     /// What the clocks say of this node.
-    watch: TimeWatch,
+    clock_watch: ClockMonitor,
     rng: SmallRng,
     next_tick: Duration,
     /// Something was left for the next call.
-    backlog: bool,
+    has_backlog: bool,
     /// Rows may have changed that were not taken in yet.
-    changes_left: bool,
-    leaving: bool,
+    has_more_changes: bool,
+    is_leaving: bool,
     stats: ReplicationStats,
 }
 
@@ -97,26 +97,26 @@ impl Replication {
     pub fn new(me: ReplicaId, counters: Arc<Counters>, config: ReplicationConfig, seed: u64) -> Self {
         Self {
             rows: RowStore::default(),
-            logs: HeldLogs::new(),
-            unsent: Unsent::new(&config),
+            logs: ReplicaLogs::new(),
+            unsent: PushQueue::new(&config),
             outbox: Outbox::new(me.clone(), &config),
-            digests: Digests::new(&me, &config),
+            digests: DigestWriter::new(&me, &config),
             continuations: Continuations::default(),
-            deferred: DeferredDigests::default(),
+            deferred_digests: DeferredDigests::default(),
             push_load: PushLoad::new(),
             catch_up: CatchUp::default(),
-            transfers: Transfers::new(),
+            transfers: TokenTransfers::new(),
             leases: Leases::default(),
             confirmations: Confirmations::default(),
-            restored: Restored::default(),
-            abandoned: abandoned_holds::Search::default(),
+            restored: RestoredRows::default(),
+            hold_scan: abandoned_holds::HoldScan::default(),
             audit: Audit::default(),
-            watch: TimeWatch::default(),
+            clock_watch: ClockMonitor::default(),
             rng: SmallRng::seed_from_u64(seed),
             next_tick: Duration::ZERO,
-            backlog: false,
-            changes_left: false,
-            leaving: false,
+            has_backlog: false,
+            has_more_changes: false,
+            is_leaving: false,
             stats: ReplicationStats::default(),
             origins: Origins::new(me, &config),
             counters,
@@ -130,25 +130,25 @@ impl Replication {
     /// until their windows end.
     pub fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Now) {
         let replicas = self.replicas();
-        let turnover = self.origins.handle_membership(live, now.monotonic);
-        for gone in turnover.gone {
+        let diff = self.origins.handle_membership(live, now.monotonic);
+        for gone in diff.left {
             self.handle_death(gone);
-            self.abandoned.schedule(now);
+            self.hold_scan.schedule(now);
         }
         self.catch_up
             .handle_membership(self.origins.has_peers(), now.monotonic);
-        self.transfers.doubt(&self.origins, &turnover.fresh);
-        self.greet(turnover.fresh, now);
-        self.unsent.space_bursts(self.origins.crowd().max(1));
-        self.origins.count_sharing(now.monotonic);
+        self.transfers.reset_peers(&self.origins, &diff.joined);
+        self.greet_peers(diff.joined, now);
+        self.unsent.scale_interval(self.origins.fanout_ratio().max(1));
+        self.origins.update_sharing(now.monotonic);
         if self.replicas() > replicas {
             // Each may hold back less now.
-            self.rows.review_all();
-            self.backlog = true;
+            self.rows.rescan_all();
+            self.has_backlog = true;
         }
-        let (transfers, known) = self.transfers_and_known();
-        transfers.review_certainty(known, now);
-        let (leases, known) = self.leases_and_known();
+        let (transfers, known) = self.borrow_transfers();
+        transfers.recheck_exhaustion(known, now);
+        let (leases, known) = self.borrow_leases();
         leases.handle_membership(known);
         self.flush_transfers(now);
     }
@@ -170,13 +170,13 @@ impl Replication {
             return handled;
         }
         self.stats.frames_received += 1;
-        self.flush_due(now);
+        self.flush_urgent(now);
         self.flush_transfers(now);
         Ok(())
     }
 
     /// Whoever says it is believed: the frame was sealed under the cluster key.
-    fn hear_from(
+    fn record_sender(
         &mut self,
         sender: &ReplicaId,
         sent_at: UnixMillis,
@@ -187,12 +187,12 @@ impl Replication {
         }
         // A frame that has waited in the socket would make the sender's clock seem slow.
         let sent_at = (!self.leases.is_behind(now)).then_some(sent_at);
-        Ok(self.origins.hear_from(sender, sent_at, now))
+        Ok(self.origins.record_frame(sender, sent_at, now))
     }
 
     fn handle_frame(&mut self, frame: &[u8], now: Now) -> Result<(), FrameError> {
         let frame = codec::decode(frame)?;
-        let sender = self.hear_from(&frame.sender, frame.sent_at, now)?;
+        let sender = self.record_sender(&frame.sender, frame.sent_at, now)?;
         match frame.body {
             Body::Deltas(deltas) => self.handle_deltas(sender, &deltas, now),
             Body::Digest(digest) => self.handle_digest(&frame.sender, sender, &digest, now),
@@ -204,26 +204,26 @@ impl Replication {
     /// The thread that hears of peers has read its socket, to the last datagram if it `heard_all`: called in each of its
     /// turns, or never. Requests are decided by what is known from then on, unless this node stood still: then they wait
     /// until it has heard of a peer again. Returns what is worth a line in the log.
-    pub fn handle_turn(&mut self, heard_all: bool, now: Now) -> Vec<TimeNotice> {
+    pub fn handle_turn(&mut self, is_drained: bool, now: Now) -> Vec<TimeNotice> {
         let has_peers = self.origins.has_peers();
-        let mut turn = self.watch.turn(self.config.grace, now);
-        if let Some(ends) = turn.skipped {
+        let mut turn = self.clock_watch.poll(self.config.grace, now);
+        if let Some(ends) = turn.retained_range {
             self.counters.keep_ended(ends);
         }
         let status = GossipStatus {
             has_peers,
-            is_socket_empty: heard_all,
+            is_socket_empty: is_drained,
             is_caught_up: self.catch_up.is_done(),
         };
-        let (leases, known) = self.leases_and_known();
-        let reaction = leases.handle_turn(known, status, now);
+        let (leases, known) = self.borrow_leases();
+        let reaction = leases.handle_iteration(known, status, now);
         if reaction.must_catch_up {
-            self.catch_up = CatchUp::after_standstill(now.monotonic);
+            self.catch_up = CatchUp::after_stall(now.monotonic);
             self.next_tick = now.monotonic;
         }
         match (self.is_in_touch(), has_peers) {
             (true, true) => self.counters.pulse().beat(now.wall),
-            (true, false) => self.counters.pulse().rest(),
+            (true, false) => self.counters.pulse().suspend(),
             (false, _) => {}
         }
         turn.notices.extend(reaction.notice);
@@ -233,25 +233,25 @@ impl Replication {
     /// Takes in what request threads counted since the last call, and sends what is due.
     pub fn handle_local_change(&mut self, now: Now) {
         self.take_changes(now);
-        self.take_wanted(now);
-        self.flush_due(now);
+        self.take_demands(now);
+        self.flush_urgent(now);
         self.flush_transfers(now);
     }
 
     /// [`Replication::poll_timeout`] has passed.
     pub fn handle_timeout(&mut self, now: Now) {
         self.take_changes(now);
-        self.take_wanted(now);
-        let (transfers, known) = self.transfers_and_known();
+        self.take_demands(now);
+        let (transfers, known) = self.borrow_transfers();
         transfers.retry(known, now);
-        let (leases, known) = self.leases_and_known();
+        let (leases, known) = self.borrow_leases();
         leases.handle_timeout(known, now);
-        self.flush_due(now);
+        self.flush_urgent(now);
         self.flush_transfers(now);
-        self.ask_for_gaps(now);
+        self.request_gaps(now);
         self.continue_repair(now);
-        self.answer_deferred(now);
-        self.sweep(now);
+        self.reply_to_deferred(now);
+        self.sweep_rows(now);
         if now.monotonic >= self.next_tick {
             self.tick(now);
             self.flush_transfers(now);
@@ -265,13 +265,13 @@ impl Replication {
         self.leases.handle_leave(&self.counters, now);
         self.flush_transfers(now);
         self.take_changes(now);
-        self.leaving = true;
+        self.is_leaving = true;
         self.unsent.handle_leave();
         self.transfers.handle_leave();
-        self.tell_restored(now);
+        self.adopt_restored(now);
         let unsent: Vec<RowRef> = self.rows.all().collect();
-        let everybody = Arc::clone(self.origins.everybody());
-        self.release(unsent, &everybody, now);
+        let peers = Arc::clone(self.origins.peer_addrs());
+        self.push_rows(unsent, &peers, now);
         self.next_tick = now.monotonic;
     }
 
@@ -279,7 +279,7 @@ impl Replication {
 
     /// The next datagram to send, if any.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        self.outbox.next()
+        self.outbox.pop()
     }
 
     /// When (on the monotonic clock) [`Replication::handle_timeout`] wants to be called: for the next
@@ -287,17 +287,17 @@ impl Replication {
     /// vain, or for a backlog of ended rows.
     #[must_use]
     pub fn poll_timeout(&self) -> Duration {
-        let sooner = [
+        let deadlines = [
             self.unsent.poll_timeout(),
             self.logs.poll_timeout(),
             self.continuations.poll_timeout(),
-            (!self.deferred.is_empty()).then(|| self.outbox.repairs_ready_at()),
-            (self.backlog || self.counters.waiting().has_announced() || self.counters.pools().has_urgent())
+            (!self.deferred_digests.is_empty()).then(|| self.outbox.repairs_ready_at()),
+            (self.has_backlog || self.counters.waiting().has_demand_changes() || self.counters.pools().has_urgent())
                 .then_some(Duration::ZERO),
             self.transfers.poll_timeout(),
             self.leases.poll_timeout(),
         ];
-        sooner.into_iter().flatten().fold(self.next_tick, Duration::min)
+        deadlines.into_iter().flatten().fold(self.next_tick, Duration::min)
     }
 
     // What the rest of the node decides.
@@ -306,40 +306,40 @@ impl Replication {
     /// Outside of what this node speaks, the nearest that it does.
     pub fn set_frame_version(&mut self, version: u8) {
         self.outbox.set_frame_version(version);
-        self.transfers.set_understood(self.outbox.can_move_rights());
+        self.transfers.set_supported(self.outbox.supports_transfers());
         let support = match version {
-            FRAME_VERSION_LEASES.. => Support::AllExcept(BTreeSet::new()),
-            _ => Support::None,
+            FRAME_VERSION_LEASES.. => LeaseSupport::AllExcept(BTreeSet::new()),
+            _ => LeaseSupport::None,
         };
-        let (leases, known) = self.leases_and_known();
+        let (leases, known) = self.borrow_leases();
         leases.set_support(known, support);
     }
 
     /// As [`Replication::set_frame_version`], but the nodes that understand leases use them even if others do not.
-    pub fn set_frame_versions(&mut self, view: &View) {
+    pub fn set_frame_versions(&mut self, view: &ClusterView) {
         self.outbox.set_frame_version(view.frame_version);
-        self.transfers.set_understood(self.outbox.can_move_rights());
+        self.transfers.set_supported(self.outbox.supports_transfers());
         let live = view.members.iter().filter(|member| member.live);
         let legacy = live.filter(|member| member.attributes.frame_version < Some(FRAME_VERSION_LEASES));
         let legacy: BTreeSet<_> = legacy.map(|member| member.replica.clone()).collect();
         let support = if legacy.contains(self.me()) {
-            Support::None
+            LeaseSupport::None
         } else {
-            Support::AllExcept(legacy)
+            LeaseSupport::AllExcept(legacy)
         };
-        let (leases, known) = self.leases_and_known();
+        let (leases, known) = self.borrow_leases();
         leases.set_support(known, support);
     }
 
     /// Enables burst protection for requests that wait up to `patience` for a lease ([`crate::decide::Admission`]). With
     /// zero, the initial value, the replicated counts alone decide.
-    pub fn set_confirmation_patience(&mut self, patience: Duration) {
-        let (leases, known) = self.leases_and_known();
-        leases.set_wait_max(known, patience);
+    pub fn set_confirmation_patience(&mut self, wait_max: Duration) {
+        let (leases, known) = self.borrow_leases();
+        leases.set_wait_max(known, wait_max);
     }
 
-    fn parts(&self) -> Parts<'_> {
-        Parts {
+    fn view(&self) -> StateView<'_> {
+        StateView {
             counters: &self.counters,
             rows: &self.rows,
             origins: &self.origins,
@@ -348,8 +348,8 @@ impl Replication {
         }
     }
 
-    fn leases_and_known(&mut self) -> (&mut Leases, Known<'_>) {
-        let known = Known {
+    fn borrow_leases(&mut self) -> (&mut Leases, KnownState<'_>) {
+        let known = KnownState {
             counters: &self.counters,
             rows: &self.rows,
             origins: &self.origins,
@@ -358,8 +358,8 @@ impl Replication {
     }
 
     /// The transfers, and what they go by.
-    fn transfers_and_known(&mut self) -> (&mut Transfers, Known<'_>) {
-        let known = Known {
+    fn borrow_transfers(&mut self) -> (&mut TokenTransfers, KnownState<'_>) {
+        let known = KnownState {
             counters: &self.counters,
             rows: &self.rows,
             origins: &self.origins,

@@ -8,16 +8,16 @@ use weir_rules::{Now, RowKey};
 
 use super::Replication;
 use crate::gossip::codec::{Digest, DigestEntry, Interval};
-use crate::gossip::log::replica_logs::Waiting;
+use crate::gossip::log::replica_logs::PendingRow;
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest::list_page;
-use crate::gossip::rows::context::Known;
-use crate::gossip::rows::origin::{OWN, Origin};
-use crate::gossip::send::compose::{Composed, Composer};
+use crate::gossip::rows::context::KnownState;
+use crate::gossip::rows::origin::{LOCAL, Origin};
+use crate::gossip::send::compose::{SizedDelta, DeltaBuilder};
 use crate::table::{RowRef, RowView};
 
 /// The most logs that [`Replication::push_all`] lists: 36 kB with the longest node IDs.
-const LISTED_MAX: usize = 400;
+const LISTED_LOGS_MAX: usize = 400;
 
 impl Replication {
     /// Pushes all counts that are not held back, and lists the newest logs that have rows. A peer that holds these versions has
@@ -28,74 +28,74 @@ impl Replication {
         self.flush_dirty(now);
         let logs = self.origins.sorted();
         let logs = logs.filter(|(index, origin)| {
-            *index == OWN || origin.is_live() || self.logs.of(*index).carries_rows()
+            *index == LOCAL || origin.is_live() || self.logs.get(*index).has_live_rows()
         });
         let entries = logs.map(|(index, origin)| DigestEntry {
             log: origin.id().clone(),
-            confirmed: self.logs.of(index).held_whole(),
+            confirmed: self.logs.get(index).complete_to(),
             received: Vec::new(),
         });
         let mut entries: Vec<_> = entries.collect();
         entries.sort_by_key(|entry| (entry.log != *self.me(), Reverse(entry.log.generation)));
-        entries.truncate(LISTED_MAX);
+        entries.truncate(LISTED_LOGS_MAX);
         entries.sort_by(|a, b| a.log.cmp(&b.log));
-        (!self.changes_left && !self.has_untold()).then(|| list_page(entries))
+        (!self.has_more_changes && !self.has_untold()).then(|| list_page(entries))
     }
 
     /// Pushes what is due, as soon as the pacer lets it.
-    pub(super) fn flush_due(&mut self, now: Now) {
-        if let Some(due) = self.unsent.take_due(now.monotonic) {
+    pub(super) fn flush_urgent(&mut self, now: Now) {
+        if let Some(urgent) = self.unsent.take_urgent(now.monotonic) {
             self.stats.pushes_due += 1;
-            let everybody = Arc::clone(self.origins.everybody());
-            self.release(due, &everybody, now);
+            let peers = Arc::clone(self.origins.peer_addrs());
+            self.push_rows(urgent, &peers, now);
         }
     }
 
     /// Pushes everything that is unsent and not held back: what is due to every peer, the rest to so many
     /// of them that bulk stays cheap.
     pub(super) fn flush_dirty(&mut self, now: Now) {
-        let (due, dirty) = self.unsent.take_all();
-        self.stats.pushes_tick += u64::from(!due.is_empty() || !dirty.is_empty());
-        let everybody = Arc::clone(self.origins.everybody());
-        self.release(due, &everybody, now);
-        let nearest = Arc::clone(self.origins.nearest());
-        self.release(dirty, &nearest, now);
+        let (urgent, dirty) = self.unsent.take_all();
+        self.stats.pushes_tick += u64::from(!urgent.is_empty() || !dirty.is_empty());
+        let peers = Arc::clone(self.origins.peer_addrs());
+        self.push_rows(urgent, &peers, now);
+        let targets = Arc::clone(self.origins.push_addrs());
+        self.push_rows(dirty, &targets, now);
     }
 
     /// Gives `rows` the next versions of our log and pushes them, together with what was adopted.
-    pub(super) fn release(&mut self, rows: Vec<RowRef>, to: &Arc<[SocketAddr]>, now: Now) {
-        let after = self.logs.of(OWN).held();
+    pub(super) fn push_rows(&mut self, rows: Vec<RowRef>, to: &Arc<[SocketAddr]>, now: Now) {
+        let after = self.logs.get(LOCAL).confirmed();
         for row in rows {
-            self.release_row(row);
+            self.publish_row(row);
         }
-        for waiting in self.unsent.take_adopted() {
-            self.release_adopted(waiting);
+        for pending in self.unsent.take_adopted() {
+            self.publish_adopted(pending);
         }
-        let top = self.logs.of(OWN).held();
-        if top > after {
-            let interval = Interval { after, to: top };
+        let newest = self.logs.get(LOCAL).confirmed();
+        if newest > after {
+            let interval = Interval { after, to: newest };
             // The outbox drops and counts the one frame too many. Peers get the rest by repair.
-            let most = self.outbox.vacancies() + 1;
-            for Composed { delta, .. } in self.compose(OWN, interval, most) {
+            let max = self.outbox.free_slots() + 1;
+            for SizedDelta { delta, .. } in self.compose(LOCAL, interval, max) {
                 self.outbox.push_delta(delta, to, now);
             }
-            self.logs.of_mut(OWN).compact(&self.rows);
+            self.logs.get_mut(LOCAL).compact(&self.rows);
         }
     }
 
-    fn release_row(&mut self, row: RowRef) {
+    fn publish_row(&mut self, row: RowRef) {
         let view = self.counters.view(row);
         let Some(state) = self.rows.get_mut(row) else {
             return;
         };
-        state.note_unlisted();
+        state.clear_queued();
         let Some(view) = view else {
             return self.drop_row(row);
         };
         if view.replicated && view.own > view.published {
             match self.counters.settlement_rows(&view.key).filter(|_| !view.bounded) {
-                Some(keys) => self.release_settlements(keys),
-                None => self.append(row, &view),
+                Some(keys) => self.publish_settlements(keys),
+                None => self.append_to_log(row, &view),
             }
         }
     }
@@ -103,7 +103,7 @@ impl Replication {
     /// Releases the holds, the costs and the refunds of a client together, in that order. A peer that had only the refund of a
     /// response would grant its hits again, and one that had only the cost would count it twice. Rows without new hits are
     /// included, because their last frame may be lost or late.
-    fn release_settlements(&mut self, [holds, costs, refunds]: [RowKey; 3]) {
+    fn publish_settlements(&mut self, [holds, costs, refunds]: [RowKey; 3]) {
         // Requests write the rows in the opposite order, so no refund is read without its cost.
         let rows = [refunds, costs, holds].map(|key| {
             let row = self.counters.find(&key)?;
@@ -115,34 +115,34 @@ impl Replication {
             ))
         });
         for (row, view) in rows.into_iter().rev().flatten() {
-            self.settle_row(row, view.until);
-            self.append(row, &view);
+            self.track_row(row, view.until);
+            self.append_to_log(row, &view);
         }
     }
 
-    fn append(&mut self, row: RowRef, view: &RowView) {
+    fn append_to_log(&mut self, row: RowRef, view: &RowView) {
         if let Some(state) = self.rows.get_mut(row) {
             self.counters.store_published(row, view.own);
-            state.set_own_version(self.logs.of_mut(OWN).append(row, OWN));
+            state.set_local_version(self.logs.get_mut(LOCAL).append(row, LOCAL));
             self.stats.rows_released += 1;
         }
     }
 
-    fn release_adopted(&mut self, waiting: Waiting) {
-        let state = self.rows.get_mut(waiting.row);
-        let peer = state.and_then(|state| state.peer_mut(waiting.subject));
+    fn publish_adopted(&mut self, pending: PendingRow) {
+        let state = self.rows.get_mut(pending.row);
+        let peer = state.and_then(|state| state.peer_mut(pending.subject));
         // Adopted before, with this count: whoever is told of our log is told of it.
         if let Some(peer) = peer.filter(|peer| !peer.is_adopted()) {
             peer.set_adopted();
-            self.logs.of_mut(OWN).append(waiting.row, waiting.subject);
+            self.logs.get_mut(LOCAL).append(pending.row, pending.subject);
             self.stats.rows_adopted += 1;
         }
     }
 
     /// Returns a range of a log as at most `most` deltas that fit a frame each.
-    pub(super) fn compose(&self, log: OriginIndex, interval: Interval, most: usize) -> Vec<Composed> {
-        let composer = Composer::new(self.parts(), log, self.outbox.room());
-        composer.map_or_else(Vec::new, |composer| composer.compose(interval, most))
+    pub(super) fn compose(&self, log: OriginIndex, interval: Interval, max: usize) -> Vec<SizedDelta> {
+        let composer = DeltaBuilder::new(self.view(), log, self.outbox.body_bytes_max());
+        composer.map_or_else(Vec::new, |composer| composer.compose(interval, max))
     }
 
     /// Sends all that was asked and answered since the last call.
@@ -152,18 +152,18 @@ impl Replication {
                 self.outbox.send_transfers(transfers, address, now);
             }
         }
-        let known = Known {
+        let known = KnownState {
             counters: &self.counters,
             rows: &self.rows,
             origins: &self.origins,
         };
         self.leases.flush(known, &mut self.outbox, now);
-        if self.leases.take_counts_due() {
+        if self.leases.take_push_request() {
             self.next_tick = now.monotonic;
         }
         if self.leases.take_urgent_levels() {
             self.take_changes_with(true, now);
-            self.flush_due(now);
+            self.flush_urgent(now);
         }
     }
 }

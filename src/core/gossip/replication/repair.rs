@@ -9,8 +9,8 @@ use crate::gossip::codec::{Delta, Digest};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::gossip::repair::digest;
 use crate::gossip::repair::flow_control::REPLY_FRAMES_MAX;
-use crate::gossip::rows::origin::{OWN, Origin};
-use crate::gossip::send::compose::Frames;
+use crate::gossip::rows::origin::{LOCAL, Origin};
+use crate::gossip::send::compose::FramePacker;
 use crate::replica::ReplicaId;
 
 impl Replication {
@@ -23,62 +23,62 @@ impl Replication {
         now: Now,
     ) {
         self.catch_up.handle_digest(sender, digest);
-        self.catch_up.review(&self.origins, &self.logs, now.monotonic);
+        self.catch_up.check(&self.origins, &self.logs, now.monotonic);
         let live = |peer: &OriginIndex| self.origins.get(*peer).is_some_and(Origin::is_live);
         let Some(peer) = peer.filter(live) else {
             return;
         };
-        let claimed = digest::claimed_of(digest, self.origins.me());
+        let claimed = digest::claimed_version(digest, self.origins.me());
         if let Some(origin) = self.origins.get_mut(peer) {
             origin.acknowledge(claimed);
-            origin.set_agreed(self.digests.is_own(digest).then_some(now.monotonic));
+            origin.set_in_sync_at(self.digests.matches_local(digest).then_some(now.monotonic));
         }
-        self.answer_digest(peer, digest, now);
+        self.reply_to_digest(peer, digest, now);
         let mut entries = digest.entries.iter();
         let lacks =
             entries.any(|entry| digest::lacks(&entry.log, entry.confirmed, &self.origins, &self.logs));
-        let is_told = self
+        let was_sent = self
             .origins
             .get(peer)
-            .is_some_and(|origin| origin.has_fresh_digest(now.monotonic));
+            .is_some_and(|origin| origin.has_recent_digest(now.monotonic));
         // A node that is catching up asks at its own pace.
-        if digest.wants_reply || lacks && !is_told && self.is_caught_up() {
+        if digest.wants_reply || lacks && !was_sent && self.is_caught_up() {
             let pages = self.digests.reply_to(digest, &self.origins, &self.logs);
             self.send_pages(peer, &pages, now);
         }
     }
 
-    fn answer_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
-        if now.monotonic >= self.outbox.repairs_ready_at() && self.deferred.is_empty() {
+    fn reply_to_digest(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
+        if now.monotonic >= self.outbox.repairs_ready_at() && self.deferred_digests.is_empty() {
             self.send_missing(peer, digest, now);
         } else if digest::missing_ranges(peer, digest, &self.origins, &self.logs)
             .next()
             .is_some()
         {
-            self.deferred.push(peer, digest.clone());
+            self.deferred_digests.push(peer, digest.clone());
         }
     }
 
     /// Answers the digests that have waited for the repair rate limit.
-    pub(super) fn answer_deferred(&mut self, now: Now) {
+    pub(super) fn reply_to_deferred(&mut self, now: Now) {
         while now.monotonic >= self.outbox.repairs_ready_at()
-            && let Some((peer, digest)) = self.deferred.pop()
+            && let Some((peer, digest)) = self.deferred_digests.pop()
         {
             self.send_missing(peer, &digest, now);
         }
     }
 
     fn send_missing(&mut self, peer: OriginIndex, digest: &Digest, now: Now) {
-        let mut frames = Frames::new(self.outbox.room(), self.outbox.frame_version());
+        let mut frames = FramePacker::new(self.outbox.body_bytes_max(), self.outbox.frame_version());
         let mut is_truncated = false;
         for (log, gap) in digest::missing_ranges(peer, digest, &self.origins, &self.logs) {
             let composed = self.compose(log, gap, REPLY_FRAMES_MAX - frames.len());
             // An empty prefix of a dead replica's log is of use only to a peer that holds something beyond it.
-            let is_awaited = log == OWN
+            let is_awaited = log == LOCAL
                 || self
                     .origins
                     .get(log)
-                    .is_some_and(|origin| origin.is_live() || digest::lists(digest, origin.id()));
+                    .is_some_and(|origin| origin.is_live() || digest::has_entry(digest, origin.id()));
             let is_useful = |delta: &Delta| is_awaited || delta.interval.after > 0 || !delta.rows.is_empty();
             for composed in composed.into_iter().filter(|one| is_useful(&one.delta)) {
                 frames.push(composed);
@@ -89,13 +89,13 @@ impl Replication {
             }
         }
         if let Some(address) = self.origins.get(peer).and_then(Origin::address) {
-            self.outbox.send_repairs(frames.done(is_truncated), address, now);
+            self.outbox.send_repairs(frames.finish(is_truncated), address, now);
         }
     }
 
     /// Asks for the rest of a truncated reply, once that has arrived.
     pub(super) fn continue_repair(&mut self, now: Now) {
-        if let Some((peer, log)) = self.continuations.take_due(now.monotonic) {
+        if let Some((peer, log)) = self.continuations.take_ready(now.monotonic) {
             let page = self.digests.page_from(&log, &self.origins, &self.logs);
             self.send_pages(peer, &page, now);
         }
@@ -105,7 +105,7 @@ impl Replication {
         if let Some(origin) = self.origins.get_mut(peer)
             && let Some(address) = origin.address()
         {
-            origin.note_digest(now.monotonic);
+            origin.record_digest_sent(now.monotonic);
             self.outbox.send_digest(pages, address, now);
         }
     }
@@ -113,12 +113,12 @@ impl Replication {
     /// Sends the digests of one tick.
     pub(super) fn exchange_digests(&mut self, now: Now) {
         let is_receiving = self.continuations.take_has_continued();
-        if self.leaving {
+        if self.is_leaving {
             return self.request_acknowledgments(now);
         }
         let live = self.origins.live().map(|(index, _)| index);
         // A node that batches pushes to every peer on every tick, and each push reveals the loss of the one before.
-        let is_batching = self.counters.is_batching() && self.origins.are_few() && self.is_caught_up();
+        let is_batching = self.counters.is_batching() && self.origins.fits_fanout() && self.is_caught_up();
         let fanout = self.config.digest_fanout;
         let mut peers = live.choose_multiple(&mut self.rng, if is_batching { fanout.min(1) } else { fanout });
         if !self.is_caught_up() {
@@ -127,9 +127,9 @@ impl Replication {
             }
             return;
         }
-        let pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
-        let is_needless = |peer| self.digests.is_needless(peer, now.monotonic);
-        peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_needless));
+        let pages = self.digests.next_pages(&self.origins, &self.logs, now.monotonic);
+        let is_redundant = |peer| self.digests.is_redundant(peer, now.monotonic);
+        peers.retain(|peer| !self.origins.get(*peer).is_some_and(is_redundant));
         if let Some(peer) = peers.as_slice().choose(&mut self.rng).copied() {
             let history = self
                 .digests
@@ -144,20 +144,20 @@ impl Replication {
     /// Exchanges whole digests with the peers whose claims this node lacks, and then with `others`. A long digest goes
     /// to one peer only.
     fn request_catch_up(&mut self, others: Vec<OriginIndex>, now: Now) {
-        let pages = wanting_reply(self.digests.whole(&self.origins, &self.logs));
-        let most = if pages.len() > self.config.digest_pages {
+        let pages = with_reply_flag(self.digests.all_pages(&self.origins, &self.logs));
+        let max = if pages.len() > self.config.digest_pages {
             1
         } else {
             others.len()
         };
-        let teachers = self
+        let ahead = self
             .catch_up
-            .teachers()
+            .peers_ahead()
             .filter_map(|peer| self.origins.index_of(peer));
-        let teachers = teachers.filter(|peer| self.origins.get(*peer).is_some_and(Origin::is_live));
-        let mut peers = teachers.choose_multiple(&mut self.rng, most);
+        let ahead = ahead.filter(|peer| self.origins.get(*peer).is_some_and(Origin::is_live));
+        let mut peers = ahead.choose_multiple(&mut self.rng, max);
         for other in others {
-            if peers.len() < most && !peers.contains(&other) {
+            if peers.len() < max && !peers.contains(&other) {
                 peers.push(other);
             }
         }
@@ -168,12 +168,12 @@ impl Replication {
 
     /// Asks every peer how much it holds of this node's log, in one page.
     fn request_acknowledgments(&mut self, now: Now) {
-        let own = self.logs.of(OWN).describe(self.origins.own());
-        let mut pages = self.digests.next_part(&self.origins, &self.logs, now.monotonic);
-        if pages.len() > 1 || !pages.iter().any(|page| digest::lists(page, &own.log)) {
+        let own = self.logs.get(LOCAL).describe(self.origins.local());
+        let mut pages = self.digests.next_pages(&self.origins, &self.logs, now.monotonic);
+        if pages.len() > 1 || !pages.iter().any(|page| digest::has_entry(page, &own.log)) {
             pages = vec![digest::list_page(vec![own])];
         }
-        let pages = wanting_reply(pages);
+        let pages = with_reply_flag(pages);
         let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
         for peer in live {
             self.send_pages(peer, &pages, now);
@@ -182,13 +182,13 @@ impl Replication {
 
     /// Sends digests to peers that have just appeared: to so few that a newcomer hears from a handful of
     /// nodes, and not from all of a large cluster at once. It asks by itself what nobody tells it.
-    pub(super) fn greet(&mut self, fresh: Vec<OriginIndex>, now: Now) {
-        let few = self.config.digest_fanout.max(1);
-        let others = self.origins.everybody().len() - fresh.len();
-        let greets = others < few || self.rng.random_ratio(few as u32, others as u32);
-        let chosen = fresh.into_iter().filter(|_| greets);
-        for index in chosen.choose_multiple(&mut self.rng, few) {
-            let mut pages = self.digests.whole(&self.origins, &self.logs);
+    pub(super) fn greet_peers(&mut self, joined: Vec<OriginIndex>, now: Now) {
+        let fanout = self.config.digest_fanout.max(1);
+        let others = self.origins.peer_addrs().len() - joined.len();
+        let greets = others < fanout || self.rng.random_ratio(fanout as u32, others as u32);
+        let chosen = joined.into_iter().filter(|_| greets);
+        for index in chosen.choose_multiple(&mut self.rng, fanout) {
+            let mut pages = self.digests.all_pages(&self.origins, &self.logs);
             // A newcomer that replied to every page would request all logs at once.
             if let Some(first) = pages.first_mut() {
                 first.wants_reply = true;
@@ -198,14 +198,14 @@ impl Replication {
     }
 
     /// Asks the owners of logs with a gap for what is missing in it.
-    pub(super) fn ask_for_gaps(&mut self, now: Now) {
+    pub(super) fn request_gaps(&mut self, now: Now) {
         if self.logs.poll_timeout().is_none_or(|at| at > now.monotonic) {
             return;
         }
         let live: Vec<_> = self.origins.live().map(|(index, _)| index).collect();
         for owner in self.logs.take_gaps(&live, now.monotonic) {
             if let Some(origin) = self.origins.get(owner)
-                && let Some(entry) = self.logs.of(owner).describe_gap(origin)
+                && let Some(entry) = self.logs.get(owner).describe_gap(origin)
                 && let Some(address) = origin.address()
             {
                 self.outbox
@@ -215,15 +215,15 @@ impl Replication {
     }
 
     /// Has refused rows of the logs of `owners` sent again once there is room for them.
-    pub(super) fn mend_holes(&mut self, owners: &[OriginIndex], now: Now) {
+    pub(super) fn repair_holes(&mut self, owners: &[OriginIndex], now: Now) {
         let has_room = self.counters.live_rows() < self.counters.capacity() / 8 * 7;
-        for (log, waiting) in self.logs.mend_holes(owners, has_room, now) {
-            self.hold_loose(log, waiting);
+        for (log, pending) in self.logs.repair_holes(owners, has_room, now) {
+            self.add_unlogged(log, pending);
         }
     }
 }
 
-fn wanting_reply(mut pages: Vec<Digest>) -> Vec<Digest> {
+fn with_reply_flag(mut pages: Vec<Digest>) -> Vec<Digest> {
     for page in &mut pages {
         page.wants_reply = true;
     }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use weir_rules::{Companion, Now, UnixMillis};
+use weir_rules::{CompanionKind, Now, UnixMillis};
 
 use super::Replication;
 use crate::gossip::codec::DeltaRow;
-use crate::gossip::rows::origin::OWN;
-use crate::gossip::rows::row::Merge;
+use crate::gossip::rows::origin::LOCAL;
+use crate::gossip::rows::row::MergeResult;
 use crate::gossip::snapshot;
 
 impl Replication {
@@ -19,10 +19,10 @@ impl Replication {
         &self,
         from: u32,
         slots: u32,
-        length: Duration,
+        min_length: Duration,
         now: UnixMillis,
     ) -> (Vec<DeltaRow>, Option<u32>) {
-        snapshot::kept_rows(self.parts(), from, slots, length, now)
+        snapshot::export_rows(self.view(), from, slots, min_length, now)
     }
 
     /// Takes in what [`Replication::kept_rows`] gave, in this life or another one, and returns how many rows found a
@@ -38,33 +38,33 @@ impl Replication {
         if is_over || window.start > now.wall.plus(self.config.max_clock_skew) {
             return false;
         }
-        let Some(found) = self.find_or_make(&row.key, now) else {
+        let Some(found) = self.find_or_insert(&row.key, now) else {
             return false;
         };
         let Some(subject) = &row.subject else {
             self.counters.restore_own(found, row.count);
             // The requests of the previous process have ended.
-            if row.key.rule.companion_kind() == Some(Companion::Holds)
-                && let Some(refunds) = self.find_or_make(&row.key.companion(Companion::Refunds), now)
+            if row.key.rule.companion_kind() == Some(CompanionKind::Holds)
+                && let Some(refunds) = self.find_or_insert(&row.key.companion(CompanionKind::Refunds), now)
             {
                 self.counters.restore_own(refunds, row.count);
             }
             return true;
         };
-        let subject = self.origins.hear_of(subject).filter(|subject| *subject != OWN);
+        let subject = self.origins.register(subject).filter(|subject| *subject != LOCAL);
         let (Some(subject), Some(state)) = (subject, self.rows.get_mut(found)) else {
             return false;
         };
         let merge = state.merge(subject, row.count);
-        if merge == Merge::Known {
+        if merge == MergeResult::Unchanged {
             return true;
         }
-        self.origins.note_merge(subject, merge);
-        let (transfers, known) = self.transfers_and_known();
-        transfers.show_increase(known, found, merge.increase());
-        transfers.note_grants(known, found, subject, &row.grants);
-        self.note_holds(&row.key, subject, now);
-        self.restored.note(found, subject, row.count);
+        self.origins.record_merge(subject, merge);
+        let (transfers, known) = self.borrow_transfers();
+        transfers.add_peer_count(known, found, merge.increase());
+        transfers.merge_grants(known, found, subject, &row.grants);
+        self.check_holds(&row.key, subject, now);
+        self.restored.insert(found, subject, row.count);
         true
     }
 }

@@ -8,7 +8,7 @@ use weir_rules::Now;
 
 use super::Replication;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::{OWN, Origin};
+use crate::gossip::rows::origin::{LOCAL, Origin};
 use crate::table::capacity_loss::CapacityLoss;
 
 /// Most ended rows looked at in one go, for the same reason.
@@ -20,40 +20,40 @@ const LEAVE_TICK: Duration = Duration::from_millis(20);
 impl Replication {
     /// Everything that happens once a tick.
     pub(super) fn tick(&mut self, now: Now) {
-        self.origins.count_sharing(now.monotonic);
+        self.origins.update_sharing(now.monotonic);
         let maintained = self.origins.next_maintained();
         self.adopt_orphans(&maintained, now);
-        self.tell_restored(now);
+        self.adopt_restored(now);
         self.refund_abandoned_holds(now);
-        self.unsent.list_deferred(now.monotonic, &mut self.rows);
+        self.unsent.enqueue_deferred(now.monotonic, &mut self.rows);
         self.flush_dirty(now);
         self.update_batching(now);
         self.catch_up
             .handle_tick(&self.origins, &self.logs, now.monotonic);
         self.exchange_digests(now);
-        self.mend_holes(&maintained, now);
-        self.logs.settle_claims(&maintained, &self.rows);
-        let told_at = |owner| {
-            let log = self.logs.of(owner);
-            (!log.carries_rows()).then(|| log.last_delta())
+        self.repair_holes(&maintained, now);
+        self.logs.handle_tick(&maintained, &self.rows);
+        let last_delta_at = |owner| {
+            let log = self.logs.get(owner);
+            (!log.has_live_rows()).then(|| log.last_delta_at())
         };
-        for forgotten in self.origins.take_forgotten(&maintained, now.monotonic, told_at) {
+        for forgotten in self.origins.remove_expired(&maintained, now.monotonic, last_delta_at) {
             self.logs.forget(forgotten);
         }
         let losses = self.counters.losses();
         losses.add(CapacityLoss::ReplicaIgnored, self.origins.take_ignored());
         losses.add(CapacityLoss::FrameDropped, self.outbox.take_dropped());
-        self.transfers.forget_spent(&self.origins);
-        let (leases, known) = self.leases_and_known();
+        self.transfers.prune_predecessors(&self.origins);
+        let (leases, known) = self.borrow_leases();
         leases.handle_tick(known, now);
-        let tick = if self.leaving {
+        let tick = if self.is_leaving {
             LEAVE_TICK
         } else {
             self.config.tick
         };
         // A tenth of jitter keeps nodes that started together from ticking together.
         let mut pause = tick.mul_f64(self.rng.random_range(0.95..1.05));
-        if self.digests.rests(now.monotonic) {
+        if self.digests.is_idle(now.monotonic) {
             // In step with the rounds of membership, which began with this clock: one waking serves both.
             pause = tick - Duration::from_nanos_u128(now.monotonic.as_nanos() % tick.as_nanos().max(1));
         }
@@ -63,9 +63,9 @@ impl Replication {
     /// Adopts what dead replicas left behind and no relay has gone on with for a while: late frames of
     /// theirs, or the beginning of a repair whose relay died as well.
     fn adopt_orphans(&mut self, logs: &[OriginIndex], now: Now) {
-        for &log in logs.iter().filter(|log| **log != OWN) {
+        for &log in logs.iter().filter(|log| **log != LOCAL) {
             let is_live = self.origins.get(log).is_some_and(Origin::is_live);
-            if !is_live && self.logs.of(log).is_orphaned(now.monotonic) {
+            if !is_live && self.logs.get(log).is_orphaned(now.monotonic) {
                 self.adopt(log);
             }
         }
@@ -73,11 +73,11 @@ impl Replication {
 
     /// Puts restored rows that nobody has told of into our own log: their replicas are gone, and this node may be the
     /// only one that remembers.
-    pub(super) fn tell_restored(&mut self, now: Now) {
+    pub(super) fn adopt_restored(&mut self, now: Now) {
         let is_caught_up = self.is_caught_up();
         for (row, subject) in self
             .restored
-            .take_untold(is_caught_up, self.leaving, now.monotonic)
+            .take_unreported(is_caught_up, self.is_leaving, now.monotonic)
         {
             let is_live = self.origins.get(subject).is_none_or(Origin::is_live);
             if !is_live {
@@ -88,18 +88,18 @@ impl Replication {
 
     /// Releases what is left of ended windows and what may no longer be held back, and forgets rows whose
     /// grace is over.
-    pub(super) fn sweep(&mut self, now: Now) {
+    pub(super) fn sweep_rows(&mut self, now: Now) {
         let expired = now.wall.minus(self.config.grace);
         self.counters.note_time(now.wall);
         let ended = self.rows.take_ended(now.wall, SWEEP_MAX);
-        for row in ended.into_iter().chain(self.rows.take_review(SWEEP_MAX)) {
+        for row in ended.into_iter().chain(self.rows.take_rescan(SWEEP_MAX)) {
             if let Some(view) = self.counters.view(row) {
-                self.note_unsent(row, &view, now);
+                self.queue_unsent(row, &view, now);
             }
         }
         let counters = Arc::clone(&self.counters);
-        let is_kept = |end| counters.keeps_ended(end);
-        for row in self.rows.take_expired(expired, is_kept, SWEEP_MAX) {
+        let is_retained = |end| counters.keeps_ended(end);
+        for row in self.rows.take_expired(expired, is_retained, SWEEP_MAX) {
             let view = self.counters.view(row);
             if let Some(view) = view.filter(|view| view.until > expired) {
                 // Its rule has begun to report usage.
@@ -108,37 +108,37 @@ impl Replication {
             }
             self.drop_row(row);
             if let Some(view) = view
-                && let Some(policy) = self.counters.audited_by(&view.key)
+                && let Some(policy) = self.counters.audit_policy(&view.key)
             {
-                self.audit.judge(&view, policy);
+                self.audit.audit_row(&view, policy);
             }
             self.counters.forget(row);
         }
-        self.let_go_early(now);
-        self.backlog = self.rows.has_backlog(now.wall, expired, is_kept);
-        if !self.backlog {
+        self.drop_future_rows(now);
+        self.has_backlog = self.rows.has_backlog(now.wall, expired, is_retained);
+        if !self.has_backlog {
             self.audit.retain_rules(|rule| counters.has_rule(rule));
-            self.audit.conclude(expired);
+            self.audit.update_report(expired);
         }
     }
 
     /// After the wall clock was set back: forgets rows of windows that have not begun, a part of the table at a time.
-    fn let_go_early(&mut self, now: Now) {
-        let Some(from) = self.watch.lets_go_from(now.monotonic) else {
+    fn drop_future_rows(&mut self, now: Now) {
+        let Some(from) = self.clock_watch.purge_cursor(now.monotonic) else {
             return;
         };
         let begun_by = now.wall.plus(self.config.max_clock_skew);
-        let mut early = Vec::new();
+        let mut future = Vec::new();
         let next = self.counters.for_live_in(from, SWEEP_MAX as u32, |row, view| {
             if view.key.window.start > begun_by {
-                early.push(row);
+                future.push(row);
             }
         });
-        for row in early {
+        for row in future {
             if self.counters.forget_early(row) {
                 self.drop_row(row);
             }
         }
-        self.watch.let_go_to(next);
+        self.clock_watch.set_purge_cursor(next);
     }
 }

@@ -3,17 +3,17 @@
 use super::row::RowState;
 
 /// States that are allocated together: 256 KiB, so that growing copies nothing and leaves little unused.
-const CHUNK: usize = 4096;
+const CHUNK_LEN: usize = 4096;
 
 /// States by an index that stays theirs until they are removed.
 #[derive(Debug, Default)]
-pub(crate) struct Arena {
+pub(crate) struct RowArena {
     chunks: Vec<Vec<RowState>>,
     vacant: Vec<u32>,
     len: usize,
 }
 
-impl Arena {
+impl RowArena {
     /// States held.
     pub(crate) fn len(&self) -> usize {
         self.len
@@ -21,27 +21,27 @@ impl Arena {
 
     pub(crate) fn get(&self, index: u32) -> Option<&RowState> {
         let at = index as usize;
-        self.chunks.get(at / CHUNK)?.get(at % CHUNK)
+        self.chunks.get(at / CHUNK_LEN)?.get(at % CHUNK_LEN)
     }
 
     pub(crate) fn get_mut(&mut self, index: u32) -> Option<&mut RowState> {
         let at = index as usize;
-        self.chunks.get_mut(at / CHUNK)?.get_mut(at % CHUNK)
+        self.chunks.get_mut(at / CHUNK_LEN)?.get_mut(at % CHUNK_LEN)
     }
 
     /// Takes `state` in and returns its index.
     pub(crate) fn insert(&mut self, state: RowState) -> u32 {
         self.len += 1;
         if let Some(index) = self.vacant.pop() {
-            if let Some(place) = self.get_mut(index) {
-                *place = state;
+            if let Some(vacancy) = self.get_mut(index) {
+                *vacancy = state;
             }
             return index;
         }
-        if self.chunks.last().is_none_or(|chunk| chunk.len() == CHUNK) {
-            self.chunks.push(Vec::with_capacity(CHUNK));
+        if self.chunks.last().is_none_or(|chunk| chunk.len() == CHUNK_LEN) {
+            self.chunks.push(Vec::with_capacity(CHUNK_LEN));
         }
-        let before = (self.chunks.len() - 1) * CHUNK;
+        let before = (self.chunks.len() - 1) * CHUNK_LEN;
         let chunk = self.chunks.last_mut().expect("one was just added if need be");
         chunk.push(state);
         u32::try_from(before + chunk.len() - 1).expect("no more rows than slots, which u32 counts")

@@ -8,17 +8,17 @@ use crate::gossip::rows::store::RowStore;
 
 /// The table that requests spend from, and the known rows and replicas.
 #[derive(Clone, Copy)]
-pub(crate) struct Known<'a> {
+pub(crate) struct KnownState<'a> {
     pub(crate) counters: &'a Counters,
     pub(crate) rows: &'a RowStore,
     pub(crate) origins: &'a Origins,
 }
 
-impl Known<'_> {
+impl KnownState<'_> {
     /// Returns the hits of `key` that belong to no replica's count, because its row was evicted.
-    pub(crate) fn inherited(self, key: &RowKey) -> u64 {
+    pub(crate) fn inherited_hits(self, key: &RowKey) -> u64 {
         let state = self.counters.find(key).and_then(|row| self.rows.get(row));
         let replicated = state.map_or(0, |state| state.peers_sum());
-        self.counters.peers_of(key).saturating_sub(replicated)
+        self.counters.peer_hits(key).saturating_sub(replicated)
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use siphasher::sip::SipHasher24;
 use weir_rules::{Now, UnixMillis};
 
-use super::row::{Merge, RowState};
+use super::row::{MergeResult, RowState};
 use crate::bounded::replica_hash;
 use crate::gossip::codec::Version;
 use crate::gossip::config::ReplicationConfig;
@@ -18,7 +18,7 @@ use crate::gossip::log::version_log::OriginIndex;
 use crate::replica::ReplicaId;
 
 /// This node's own place among the origins.
-pub(crate) const OWN: OriginIndex = OriginIndex(0);
+pub(crate) const LOCAL: OriginIndex = OriginIndex(0);
 
 /// Stands for the count that a row inherited after an eviction. No replica has this index.
 pub(crate) const INHERITED: OriginIndex = OriginIndex(u16::MAX);
@@ -46,7 +46,7 @@ const OFFSET_BUCKET: Duration = Duration::from_secs(10);
 
 /// Digests to one peer leave at least this far apart, but for the next after a paused answer: two nodes
 /// that lack something of each other must not answer digests with digests at the speed of the network.
-const DIGEST_GAP: Duration = Duration::from_millis(10);
+const DIGEST_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 /// One replica.
 #[derive(Debug)]
@@ -60,14 +60,14 @@ pub(crate) struct Origin {
     last_heard: Option<Duration>,
     clock_offset: ClockOffset,
     /// Rows that carry a count of it.
-    rows: usize,
+    row_count: usize,
     /// Rows that it sent and that were refused.
-    refused: u64,
+    rejected_rows: u64,
     /// Up to where it holds our own log, by its last digest.
     acknowledged: Version,
-    digest_sent: Option<Duration>,
+    digest_sent_at: Option<Duration>,
     /// When its last digest came, if that was the same as this node's.
-    agreed: Option<Duration>,
+    in_sync_at: Option<Duration>,
 }
 
 impl Origin {
@@ -79,11 +79,11 @@ impl Origin {
             live_until: None,
             last_heard: None,
             clock_offset: ClockOffset::default(),
-            rows: 0,
-            refused: 0,
+            row_count: 0,
+            rejected_rows: 0,
             acknowledged: 0,
-            digest_sent: None,
-            agreed: None,
+            digest_sent_at: None,
+            in_sync_at: None,
         }
     }
 
@@ -117,13 +117,13 @@ impl Origin {
     }
 
     /// Rows that carry a count of it.
-    pub(crate) fn rows(&self) -> usize {
-        self.rows
+    pub(crate) fn row_count(&self) -> usize {
+        self.row_count
     }
 
     /// Rows that it sent and that were refused.
-    pub(crate) fn refused(&self) -> u64 {
-        self.refused
+    pub(crate) fn rejected_rows(&self) -> u64 {
+        self.rejected_rows
     }
 
     /// Up to where it holds our own log, by its last digest.
@@ -137,32 +137,32 @@ impl Origin {
     }
 
     /// When it was last sent a digest.
-    pub(crate) fn digest_sent(&self) -> Option<Duration> {
-        self.digest_sent
+    pub(crate) fn digest_sent_at(&self) -> Option<Duration> {
+        self.digest_sent_at
     }
 
     /// When its last digest came, if that was the same as this node's.
-    pub(crate) fn agreed(&self) -> Option<Duration> {
-        self.agreed
+    pub(crate) fn in_sync_at(&self) -> Option<Duration> {
+        self.in_sync_at
     }
 
-    pub(crate) fn set_agreed(&mut self, agreed: Option<Duration>) {
-        self.agreed = agreed;
+    pub(crate) fn set_in_sync_at(&mut self, at: Option<Duration>) {
+        self.in_sync_at = at;
     }
 
     /// Notes that a row that it sent found no place here.
-    pub(crate) fn note_refusal(&mut self) {
-        self.refused += 1;
+    pub(crate) fn record_rejection(&mut self) {
+        self.rejected_rows += 1;
     }
 
     /// Notes that it is sent a digest.
-    pub(crate) fn note_digest(&mut self, now: Duration) {
-        self.digest_sent = Some(now);
+    pub(crate) fn record_digest_sent(&mut self, now: Duration) {
+        self.digest_sent_at = Some(now);
     }
 
     /// Whether it was sent a digest so recently that another one would tell it nothing.
-    pub(crate) fn has_fresh_digest(&self, now: Duration) -> bool {
-        self.digest_sent.is_some_and(|at| at + DIGEST_GAP > now)
+    pub(crate) fn has_recent_digest(&self, now: Duration) -> bool {
+        self.digest_sent_at.is_some_and(|at| at + DIGEST_INTERVAL_MIN > now)
     }
 }
 
@@ -172,7 +172,7 @@ impl Origin {
 struct ClockOffset {
     bucket: u64,
     current: Option<i64>,
-    former: Option<i64>,
+    previous: Option<i64>,
 }
 
 impl ClockOffset {
@@ -180,7 +180,7 @@ impl ClockOffset {
     fn sample(&mut self, sent_at: UnixMillis, now: Now) {
         let bucket = now.monotonic.as_secs() / OFFSET_BUCKET.as_secs();
         if bucket != self.bucket {
-            self.former = self.current.take().filter(|_| bucket == self.bucket + 1);
+            self.previous = self.current.take().filter(|_| bucket == self.bucket + 1);
             self.bucket = bucket;
         }
         let ahead = i128::from(sent_at.0) - i128::from(now.wall.0);
@@ -190,20 +190,20 @@ impl ClockOffset {
 
     /// Milliseconds that the peer's clock is ahead.
     fn millis(self) -> Option<i64> {
-        self.current.max(self.former)
+        self.current.max(self.previous)
     }
 }
 
 /// What a change of membership came to.
 #[derive(Debug, Default)]
-pub(crate) struct Turnover {
+pub(crate) struct MemberDiff {
     /// They lived before.
-    pub(crate) gone: Vec<OriginIndex>,
+    pub(crate) left: Vec<OriginIndex>,
     /// They did not.
-    pub(crate) fresh: Vec<OriginIndex>,
+    pub(crate) joined: Vec<OriginIndex>,
 }
 
-/// All replicas by a small index, this node at [`OWN`].
+/// All replicas by a small index, this node at [`LOCAL`].
 #[derive(Debug)]
 pub(crate) struct Origins {
     slots: Vec<Option<Origin>>,
@@ -217,11 +217,11 @@ pub(crate) struct Origins {
     /// How often a replica was ignored at the bound, since [`Origins::take_ignored`].
     ignored: u64,
     /// Live peers' addresses, and those of them that bulk goes to.
-    everybody: Arc<[SocketAddr]>,
-    nearest: Arc<[SocketAddr]>,
+    peer_addrs: Arc<[SocketAddr]>,
+    push_addrs: Arc<[SocketAddr]>,
     push_fanout: usize,
     /// How many replicas share the limits, as of the last time they were counted.
-    sharing: u32,
+    sharing_replicas: u32,
     min_replicas: u32,
 }
 
@@ -229,38 +229,38 @@ impl Origins {
     /// This node alone.
     pub(crate) fn new(me: ReplicaId, config: &ReplicationConfig) -> Self {
         Self {
-            by_id: BTreeMap::from([(me.clone(), OWN)]),
+            by_id: BTreeMap::from([(me.clone(), LOCAL)]),
             slots: vec![Some(Origin::new(me))],
             vacant: Vec::new(),
-            active: vec![OWN],
+            active: vec![LOCAL],
             maintenance_cursor: 0,
             ignored: 0,
-            everybody: Arc::from([]),
-            nearest: Arc::from([]),
+            peer_addrs: Arc::from([]),
+            push_addrs: Arc::from([]),
             push_fanout: config.push_fanout,
-            sharing: 1,
+            sharing_replicas: 1,
             min_replicas: config.min_replicas,
         }
     }
 
     /// Membership shows these replicas as alive, and no others.
-    pub(crate) fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Duration) -> Turnover {
+    pub(crate) fn handle_membership(&mut self, live: &[(ReplicaId, SocketAddr)], now: Duration) -> MemberDiff {
         let living: BTreeMap<&ReplicaId, SocketAddr> = live.iter().map(|(id, at)| (id, *at)).collect();
-        let mut turnover = Turnover::default();
+        let mut diff = MemberDiff::default();
         let mut active = std::mem::take(&mut self.active);
         for &index in &active {
             let Some(origin) = self.get_mut(index) else {
                 continue;
             };
-            if index != OWN && !living.contains_key(&origin.id) && origin.address.take().is_some() {
+            if index != LOCAL && !living.contains_key(&origin.id) && origin.address.take().is_some() {
                 origin.live_until = Some(now);
-                turnover.gone.push(index);
+                diff.left.push(index);
             }
         }
         for (id, address) in living {
             let Some(index) = self
                 .index_or_insert(id, ORIGINS_MAX)
-                .filter(|index| *index != OWN)
+                .filter(|index| *index != LOCAL)
             else {
                 continue;
             };
@@ -268,22 +268,22 @@ impl Origins {
                 continue;
             };
             if origin.address.replace(address).is_none() {
-                turnover.fresh.push(index);
+                diff.joined.push(index);
             }
         }
-        active.extend(&turnover.fresh);
+        active.extend(&diff.joined);
         active.sort_unstable_by_key(|index| self.get(*index).map(Origin::id));
         active.dedup();
         self.active = active;
-        self.everybody = self.live().filter_map(|(_, origin)| origin.address).collect();
-        self.nearest = self.nearest_peers();
-        turnover
+        self.peer_addrs = self.live().filter_map(|(_, origin)| origin.address).collect();
+        self.push_addrs = self.choose_push_addrs();
+        diff
     }
 
     /// The live peers that rank first for this node by rendezvous hash (Thaler and Ravishankar
     /// 1998). The same ones as long as they live, so that they hold our log without gaps; each node ranks
     /// the others differently, so that the pushes of all form a random graph.
-    fn nearest_peers(&self) -> Arc<[SocketAddr]> {
+    fn choose_push_addrs(&self) -> Arc<[SocketAddr]> {
         let me = &self.me().node;
         let mut ranked: Vec<_> = self
             .live()
@@ -294,42 +294,42 @@ impl Origins {
             })
             .collect();
         ranked.sort_unstable();
-        let nearest = ranked.into_iter().take(self.push_fanout);
-        nearest.map(|(_, address)| address).collect()
+        let targets = ranked.into_iter().take(self.push_fanout);
+        targets.map(|(_, address)| address).collect()
     }
 
     /// Where every live peer is reached.
-    pub(crate) fn everybody(&self) -> &Arc<[SocketAddr]> {
-        &self.everybody
+    pub(crate) fn peer_addrs(&self) -> &Arc<[SocketAddr]> {
+        &self.peer_addrs
     }
 
     /// Where those are reached that bulk is pushed to.
-    pub(crate) fn nearest(&self) -> &Arc<[SocketAddr]> {
-        &self.nearest
+    pub(crate) fn push_addrs(&self) -> &Arc<[SocketAddr]> {
+        &self.push_addrs
     }
 
     /// Whether anybody else lives.
     pub(crate) fn has_peers(&self) -> bool {
-        !self.everybody.is_empty()
+        !self.peer_addrs.is_empty()
     }
 
     /// How many times more live peers there are than bulk is pushed to.
-    pub(crate) fn crowd(&self) -> u32 {
-        u32::try_from(self.everybody.len() / self.push_fanout.max(1)).unwrap_or(u32::MAX)
+    pub(crate) fn fanout_ratio(&self) -> u32 {
+        u32::try_from(self.peer_addrs.len() / self.push_fanout.max(1)).unwrap_or(u32::MAX)
     }
 
     /// Whether every peer is pushed everything.
-    pub(crate) fn are_few(&self) -> bool {
-        self.everybody.len() <= self.push_fanout
+    pub(crate) fn fits_fanout(&self) -> bool {
+        self.peer_addrs.len() <= self.push_fanout
     }
 
     /// Counts anew how many replicas share the limits: this one, the live and the recently live.
-    pub(crate) fn count_sharing(&mut self, now: Duration) {
+    pub(crate) fn update_sharing(&mut self, now: Duration) {
         let lived_within =
             |origin: &Origin, time| origin.is_live() || origin.live_until.is_some_and(|at| at + time > now);
         let mut active = std::mem::take(&mut self.active);
         active.retain(|index| {
-            *index == OWN
+            *index == LOCAL
                 || self
                     .get(*index)
                     .is_some_and(|origin| lived_within(origin, RECENTLY_ACTIVE))
@@ -338,12 +338,12 @@ impl Origins {
         let others = self
             .active()
             .filter(|(_, origin)| lived_within(origin, RECENTLY_LIVE));
-        self.sharing = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
+        self.sharing_replicas = u32::try_from(1 + others.count()).unwrap_or(u32::MAX);
     }
 
     /// How many replicas share the limits, as far as counted, and at least the configured minimum.
     pub(crate) fn replicas(&self) -> u32 {
-        self.sharing.max(self.min_replicas)
+        self.sharing_replicas.max(self.min_replicas)
     }
 
     pub(crate) fn index_of(&self, id: &ReplicaId) -> Option<OriginIndex> {
@@ -351,7 +351,7 @@ impl Origins {
     }
 
     /// A frame came from `id`, which wrote it at `sent_at` by its own clock, if that is a usable sample.
-    pub(crate) fn hear_from(
+    pub(crate) fn record_frame(
         &mut self,
         id: &ReplicaId,
         sent_at: Option<UnixMillis>,
@@ -368,15 +368,15 @@ impl Origins {
     }
 
     /// The index of a replica that a frame names, made if need be; `None` at the bound.
-    pub(crate) fn hear_of(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
+    pub(crate) fn register(&mut self, id: &ReplicaId) -> Option<OriginIndex> {
         self.index_or_insert(id, ORIGINS_MAX - RESERVED_FOR_MEMBERS)
     }
 
-    fn index_or_insert(&mut self, id: &ReplicaId, most: usize) -> Option<OriginIndex> {
+    fn index_or_insert(&mut self, id: &ReplicaId, max: usize) -> Option<OriginIndex> {
         if let Some(index) = self.index_of(id) {
             return Some(index);
         }
-        if self.by_id.len() >= most {
+        if self.by_id.len() >= max {
             self.ignored += 1;
             return None;
         }
@@ -407,14 +407,14 @@ impl Origins {
     }
 
     /// This node.
-    pub(crate) fn own(&self) -> &Origin {
-        self.get(OWN)
+    pub(crate) fn local(&self) -> &Origin {
+        self.get(LOCAL)
             .expect("our own origin is made first and never dropped")
     }
 
     /// This replica.
     pub(crate) fn me(&self) -> &ReplicaId {
-        &self.own().id
+        &self.local().id
     }
 
     /// This node, the live replicas and the recently dead, in the order of IDs.
@@ -425,7 +425,7 @@ impl Origins {
     }
 
     /// Returns the number of replicas that are known but not [`Origins::active`].
-    pub(crate) fn inactive(&self) -> usize {
+    pub(crate) fn inactive_count(&self) -> usize {
         self.by_id.len() - self.active.len()
     }
 
@@ -470,47 +470,47 @@ impl Origins {
     }
 
     /// A row carries a count of `subject`, by what became of it in a merge.
-    pub(crate) fn note_merge(&mut self, subject: OriginIndex, merge: Merge) {
-        if matches!(merge, Merge::New(_))
+    pub(crate) fn record_merge(&mut self, subject: OriginIndex, merge: MergeResult) {
+        if matches!(merge, MergeResult::New(_))
             && let Some(origin) = self.get_mut(subject)
         {
-            origin.rows += 1;
+            origin.row_count += 1;
         }
     }
 
     /// A row is gone, and with it the counts that it carried.
-    pub(crate) fn note_removal(&mut self, former: &RowState) {
-        for peer in former.peers() {
+    pub(crate) fn record_removal(&mut self, removed: &RowState) {
+        for peer in removed.peers() {
             if let Some(origin) = self.get_mut(peer.origin()) {
-                origin.rows = origin.rows.saturating_sub(1);
+                origin.row_count = origin.row_count.saturating_sub(1);
             }
         }
     }
 
     /// Drops the dead `among` these replicas that nothing is left of, and returns the indices that are free now. `told_at` says when something
     /// of a replica's log last came; `None` as long as rows stand in it.
-    pub(crate) fn take_forgotten(
+    pub(crate) fn remove_expired(
         &mut self,
         among: &[OriginIndex],
         now: Duration,
-        told_at: impl Fn(OriginIndex) -> Option<Duration>,
+        last_delta_at: impl Fn(OriginIndex) -> Option<Duration>,
     ) -> Vec<OriginIndex> {
-        let is_forgotten = |index, origin: &Origin| {
+        let is_expired = |index, origin: &Origin| {
             let heard = origin.live_until.max(origin.last_heard).unwrap_or_default();
-            let is_over = |told: Duration| told.max(heard) + FORGET_AFTER < now;
-            !origin.is_live() && origin.rows == 0 && told_at(index).is_some_and(is_over)
+            let is_over = |delta_at: Duration| delta_at.max(heard) + FORGET_AFTER < now;
+            !origin.is_live() && origin.row_count == 0 && last_delta_at(index).is_some_and(is_over)
         };
-        let mut forgotten = Vec::new();
-        for &index in among.iter().filter(|index| **index != OWN) {
+        let mut expired = Vec::new();
+        for &index in among.iter().filter(|index| **index != LOCAL) {
             let slot = self.slots.get_mut(usize::from(index.0));
-            if let Some(origin) = slot.and_then(|slot| slot.take_if(|origin| is_forgotten(index, origin))) {
+            if let Some(origin) = slot.and_then(|slot| slot.take_if(|origin| is_expired(index, origin))) {
                 self.by_id.remove(&origin.id);
-                forgotten.push(index);
+                expired.push(index);
             }
         }
-        self.active.retain(|index| !forgotten.contains(index));
-        self.vacant.extend(&forgotten);
-        forgotten
+        self.active.retain(|index| !expired.contains(index));
+        self.vacant.extend(&expired);
+        expired
     }
 }
 
@@ -530,29 +530,29 @@ mod tests {
     fn former_replicas_leave_room_for_members_and_each_bound_is_counted() {
         let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
         let former = (ORIGINS_MAX - RESERVED_FOR_MEMBERS) as u64;
-        assert!((1..former).all(|generation| origins.hear_of(&replica(generation)).is_some()));
+        assert!((1..former).all(|generation| origins.register(&replica(generation)).is_some()));
         assert_eq!(origins.take_ignored(), 0);
-        assert_eq!(origins.hear_of(&replica(former)), None);
+        assert_eq!(origins.register(&replica(former)), None);
         assert_eq!(origins.take_ignored(), 1);
 
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let members: Vec<_> = (former..=ORIGINS_MAX as u64)
             .map(|at| (replica(at), address))
             .collect();
-        let fresh = origins.handle_membership(&members, Duration::ZERO).fresh;
+        let fresh = origins.handle_membership(&members, Duration::ZERO).joined;
         assert_eq!((fresh.len(), origins.take_ignored()), (RESERVED_FOR_MEMBERS, 1));
     }
 
     #[test]
     fn dead_replicas_are_maintained_in_turn_and_their_places_serve_again() {
         let mut origins = Origins::new(replica(0), &ReplicationConfig::default());
-        (1..1_000).for_each(|generation| _ = origins.hear_of(&replica(generation)));
+        (1..1_000).for_each(|generation| _ = origins.register(&replica(generation)));
         for _ in 0..1_000_usize.div_ceil(MAINTAINED_PER_TICK) {
             let maintained = origins.next_maintained();
             assert!(maintained.len() <= MAINTAINED_PER_TICK + 1);
-            origins.take_forgotten(&maintained, 2 * FORGET_AFTER, |_| Some(Duration::ZERO));
+            origins.remove_expired(&maintained, 2 * FORGET_AFTER, |_| Some(Duration::ZERO));
         }
-        assert_eq!(origins.inactive(), 0);
-        assert!(origins.hear_of(&replica(1_000)).unwrap().0 < 1_000);
+        assert_eq!(origins.inactive_count(), 0);
+        assert!(origins.register(&replica(1_000)).unwrap().0 < 1_000);
     }
 }

@@ -13,11 +13,11 @@ use crate::table::RowRef;
 /// Count and peer share a word: at a million keys and three nodes every word of a row costs 16 MB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerRow {
-    tagged: u64,
+    packed: u64,
     version: Version,
 }
 
-/// Set in [`PeerRow::tagged`] once the count is adopted; a count that rises starts without it.
+/// Set in [`PeerRow::packed`] once the count is adopted; a count that rises starts without it.
 const ADOPTED: u64 = 1 << 15;
 const ORIGIN_MASK: u64 = ADOPTED - 1;
 const _: () = assert!(ORIGINS_MAX <= 1 << 15, "an origin fits beside the mark");
@@ -25,27 +25,27 @@ const _: () = assert!(ORIGINS_MAX <= 1 << 15, "an origin fits beside the mark");
 impl PeerRow {
     fn new(origin: OriginIndex, count: u64) -> Self {
         Self {
-            tagged: count << 16 | u64::from(origin.0),
+            packed: count << 16 | u64::from(origin.0),
             version: 0,
         }
     }
 
     pub(crate) fn origin(self) -> OriginIndex {
-        OriginIndex((self.tagged & ORIGIN_MASK) as u16)
+        OriginIndex((self.packed & ORIGIN_MASK) as u16)
     }
 
     /// Whether our own log carries this count: adopted from a dead replica, and told on.
     pub(crate) fn is_adopted(self) -> bool {
-        self.tagged & ADOPTED != 0
+        self.packed & ADOPTED != 0
     }
 
     /// Notes that our own log carries this count.
     pub(crate) fn set_adopted(&mut self) {
-        self.tagged |= ADOPTED;
+        self.packed |= ADOPTED;
     }
 
     pub(crate) fn count(self) -> u64 {
-        self.tagged >> 16
+        self.packed >> 16
     }
 
     /// Its newest place in the peer's log, as far as that is claimed; 0 while it has none.
@@ -54,7 +54,7 @@ impl PeerRow {
     }
 
     /// Notes that it stands at `version` of the peer's log, which is claimed up to there.
-    pub(crate) fn stands_at(&mut self, version: Version) {
+    pub(crate) fn raise_version(&mut self, version: Version) {
         self.version = self.version.max(version);
     }
 }
@@ -64,15 +64,15 @@ impl PeerRow {
 pub(crate) struct RowState {
     epoch: u32,
     /// Stands in the list of rows that the next tick pushes.
-    dirty: bool,
+    is_dirty: bool,
     /// Stands in the list of rows that are due.
-    due: bool,
+    is_urgent: bool,
     /// Stands in the list of small counts that are sent after a delay.
-    deferred: bool,
+    is_deferred: bool,
     /// When its window ends; where windows slide, the next one: until then it counts.
     window_end: UnixMillis,
     /// Its newest place in our own log; 0 while it was never released.
-    own_version: Version,
+    local_version: Version,
     /// The peers' counts, sorted by origin: a long window can have those of thousands of former replicas.
     peers: SmallVec<[PeerRow; 2]>,
 }
@@ -88,12 +88,12 @@ impl RowState {
     }
 
     /// Whether this is the state of `row`, and not of another tenant of its slot.
-    pub(crate) fn is_of(&self, row: RowRef) -> bool {
+    pub(crate) fn belongs_to(&self, row: RowRef) -> bool {
         self.epoch == row.epoch
     }
 
     /// The row that this was the state of, in `slot`.
-    pub(crate) fn row_in(&self, slot: u32) -> RowRef {
+    pub(crate) fn row_ref(&self, slot: u32) -> RowRef {
         RowRef {
             slot,
             epoch: self.epoch,
@@ -106,28 +106,28 @@ impl RowState {
     }
 
     /// Its newest place in our own log; 0 while it was never released.
-    pub(crate) fn own_version(&self) -> Version {
-        self.own_version
+    pub(crate) fn local_version(&self) -> Version {
+        self.local_version
     }
 
     /// Notes that our own log carries it at `version` from now on.
-    pub(crate) fn set_own_version(&mut self, version: Version) {
-        self.own_version = version;
+    pub(crate) fn set_local_version(&mut self, version: Version) {
+        self.local_version = version;
     }
 
     /// Marks it as due; false if it was.
-    pub(crate) fn become_due(&mut self) -> bool {
-        !std::mem::replace(&mut self.due, true)
+    pub(crate) fn mark_urgent(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_urgent, true)
     }
 
     /// Marks it for the next tick; false if it leaves by then anyway.
-    pub(crate) fn become_dirty(&mut self) -> bool {
-        !self.due && !std::mem::replace(&mut self.dirty, true)
+    pub(crate) fn mark_dirty(&mut self) -> bool {
+        !self.is_urgent && !std::mem::replace(&mut self.is_dirty, true)
     }
 
     /// Sets whether it is in the deferred list, and returns whether that is a change.
     pub(crate) fn set_deferred(&mut self, is_deferred: bool) -> bool {
-        std::mem::replace(&mut self.deferred, is_deferred) != is_deferred
+        std::mem::replace(&mut self.is_deferred, is_deferred) != is_deferred
     }
 
     pub(crate) fn set_window_end(&mut self, window_end: UnixMillis) {
@@ -135,8 +135,8 @@ impl RowState {
     }
 
     /// Notes that it stands in no list any more.
-    pub(crate) fn note_unlisted(&mut self) {
-        (self.due, self.dirty) = (false, false);
+    pub(crate) fn clear_queued(&mut self) {
+        (self.is_urgent, self.is_dirty) = (false, false);
     }
 
     /// What every peer says of it.
@@ -160,20 +160,20 @@ impl RowState {
     }
 
     /// Takes in a peer's count: the pointwise maximum, as `crdts::GCounter` merges. Says what changed.
-    pub(crate) fn merge(&mut self, origin: OriginIndex, count: u64) -> Merge {
+    pub(crate) fn merge(&mut self, origin: OriginIndex, count: u64) -> MergeResult {
         let peer = match self.position(origin) {
             Ok(at) => &mut self.peers[at],
             Err(at) => {
                 self.peers.insert(at, PeerRow::new(origin, count));
-                return Merge::New(count);
+                return MergeResult::New(count);
             }
         };
         if count <= peer.count() {
-            return Merge::Known;
+            return MergeResult::Unchanged;
         }
         let increase = count - peer.count();
-        peer.tagged = PeerRow::new(origin, count).tagged;
-        Merge::Raised(increase)
+        peer.packed = PeerRow::new(origin, count).packed;
+        MergeResult::Raised(increase)
     }
 
     /// The sum of the peers' counts.
@@ -186,21 +186,21 @@ impl RowState {
 
 /// What a merge did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Merge {
+pub(crate) enum MergeResult {
     /// The peer had no count here before, and now has this one.
     New(u64),
     /// The peer's count rose by this much.
     Raised(u64),
     /// Nothing new.
-    Known,
+    Unchanged,
 }
 
-impl Merge {
+impl MergeResult {
     /// Returns the hits that the row has gained.
     pub(crate) fn increase(self) -> u64 {
         match self {
             Self::New(hits) | Self::Raised(hits) => hits,
-            Self::Known => 0,
+            Self::Unchanged => 0,
         }
     }
 }
@@ -227,7 +227,7 @@ mod tests {
                 let sum = row.peers_sum();
                 let merge = row.merge(OriginIndex(peer), count);
                 prop_assert_eq!(sum + merge.increase(), row.peers_sum());
-                prop_assert_eq!(merge == Merge::Known, textbook == before);
+                prop_assert_eq!(merge == MergeResult::Unchanged, textbook == before);
                 prop_assert_eq!(row.peers_sum().to_string(), textbook.read().to_string());
             }
         }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use weir_rules::UnixMillis;
 
-use super::arena::Arena;
+use super::arena::RowArena;
 use super::row::RowState;
 use crate::gossip::log::version_log::LogEntry;
 use crate::table::RowRef;
@@ -14,11 +14,11 @@ use crate::table::RowRef;
 #[derive(Debug, Default)]
 pub(crate) struct RowStore {
     /// By slot: one more than the index of its state, or zero.
-    places: Vec<u32>,
-    states: Arena,
+    indices: Vec<u32>,
+    states: RowArena,
     windows: BTreeMap<UnixMillis, WindowRows>,
     /// Slots below this one wait for another look.
-    review_below: usize,
+    rescan_below: usize,
 }
 
 /// The rows of all windows that end together.
@@ -26,7 +26,7 @@ pub(crate) struct RowStore {
 struct WindowRows {
     slots: Vec<u32>,
     /// How many of them were looked at since the window ended.
-    released: usize,
+    visited: usize,
     /// How many of them have lost their row since.
     vacant: usize,
 }
@@ -36,64 +36,64 @@ const VACANT_MAX: usize = 256;
 
 impl RowStore {
     /// Rows known now.
-    pub(crate) fn known(&self) -> usize {
+    pub(crate) fn row_count(&self) -> usize {
         self.states.len()
     }
 
     /// Windows listed, and the places listed under them.
-    pub(crate) fn listed(&self) -> (usize, usize) {
-        let places = self.windows.values().map(|rows| rows.slots.len());
-        (self.windows.len(), places.sum())
+    pub(crate) fn window_sizes(&self) -> (usize, usize) {
+        let lengths = self.windows.values().map(|rows| rows.slots.len());
+        (self.windows.len(), lengths.sum())
     }
 
     /// The state of `row` if it is still the slot's tenant here.
     pub(crate) fn get(&self, row: RowRef) -> Option<&RowState> {
         self.states
-            .get(self.place(row.slot)?)
-            .filter(|state| state.is_of(row))
+            .get(self.state_index(row.slot)?)
+            .filter(|state| state.belongs_to(row))
     }
 
     /// See [`RowStore::get`].
     pub(crate) fn get_mut(&mut self, row: RowRef) -> Option<&mut RowState> {
         self.states
-            .get_mut(self.place(row.slot)?)
-            .filter(|state| state.is_of(row))
+            .get_mut(self.state_index(row.slot)?)
+            .filter(|state| state.belongs_to(row))
     }
 
     /// The tenant of `slot` as far as known here.
-    pub(crate) fn tenant(&self, slot: u32) -> Option<(RowRef, &RowState)> {
-        let state = self.states.get(self.place(slot)?)?;
-        Some((state.row_in(slot), state))
+    pub(crate) fn by_slot(&self, slot: u32) -> Option<(RowRef, &RowState)> {
+        let state = self.states.get(self.state_index(slot)?)?;
+        Some((state.row_ref(slot), state))
     }
 
     /// The row that stands at a place of a log, unless its slot has another tenant by now.
-    pub(crate) fn at(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
-        self.tenant(entry.slot()).filter(|(row, _)| entry.is_of(*row))
+    pub(crate) fn by_entry(&self, entry: LogEntry) -> Option<(RowRef, &RowState)> {
+        self.by_slot(entry.slot()).filter(|(row, _)| entry.refers_to(*row))
     }
 
-    fn place(&self, slot: u32) -> Option<u32> {
-        self.places.get(slot as usize)?.checked_sub(1)
+    fn state_index(&self, slot: u32) -> Option<u32> {
+        self.indices.get(slot as usize)?.checked_sub(1)
     }
 
     /// Makes `row` the tenant of its slot; returns the state of the one before, if it was another.
-    pub(crate) fn settle(&mut self, row: RowRef, window_end: UnixMillis) -> Option<RowState> {
+    pub(crate) fn insert(&mut self, row: RowRef, window_end: UnixMillis) -> Option<RowState> {
         if self.get(row).is_some() {
             return None;
         }
         let fresh = RowState::new(row, window_end);
         self.windows.entry(window_end).or_default().slots.push(row.slot);
-        if let Some(state) = self.place(row.slot).and_then(|at| self.states.get_mut(at)) {
-            let former = std::mem::replace(state, fresh);
-            self.vacate(former.window_end());
-            return Some(former);
+        if let Some(state) = self.state_index(row.slot).and_then(|at| self.states.get_mut(at)) {
+            let old = std::mem::replace(state, fresh);
+            self.vacate(old.window_end());
+            return Some(old);
         }
         let at = row.slot as usize;
-        if at >= self.places.len() {
-            self.places.resize(at + 1, 0);
+        if at >= self.indices.len() {
+            self.indices.resize(at + 1, 0);
         }
         let index = self.states.insert(fresh);
-        if let Some(place) = self.places.get_mut(at) {
-            *place = index + 1;
+        if let Some(stored) = self.indices.get_mut(at) {
+            *stored = index + 1;
         }
         None
     }
@@ -117,11 +117,11 @@ impl RowStore {
             return;
         }
         // Of an ended window all are looked at once more: late rows come and go there as well.
-        (rows.vacant, rows.released) = (0, 0);
+        (rows.vacant, rows.visited) = (0, 0);
         let mut slots = std::mem::take(&mut rows.slots);
         slots.sort_unstable();
         slots.dedup();
-        slots.retain(|slot| self.tenant_until(*slot, window_end).is_some());
+        slots.retain(|slot| self.row_ending_at(*slot, window_end).is_some());
         if let Some(rows) = self.windows.get_mut(&window_end) {
             rows.slots = slots;
         }
@@ -130,43 +130,43 @@ impl RowStore {
     /// Drops `row`; returns what was known of it.
     pub(crate) fn remove(&mut self, row: RowRef) -> Option<RowState> {
         self.get(row)?;
-        let former = self.states.remove(self.place(row.slot)?)?;
-        if let Some(place) = self.places.get_mut(row.slot as usize) {
-            *place = 0;
+        let old = self.states.remove(self.state_index(row.slot)?)?;
+        if let Some(stored) = self.indices.get_mut(row.slot as usize) {
+            *stored = 0;
         }
-        self.vacate(former.window_end());
-        Some(former)
+        self.vacate(old.window_end());
+        Some(old)
     }
 
     /// Starts another look at every row.
-    pub(crate) fn review_all(&mut self) {
-        self.review_below = self.places.len();
+    pub(crate) fn rescan_all(&mut self) {
+        self.rescan_below = self.indices.len();
     }
 
     /// The next rows to look at again, from up to `most` slots.
-    pub(crate) fn take_review(&mut self, most: usize) -> Vec<RowRef> {
-        let to = self.review_below;
-        self.review_below = to.saturating_sub(most);
-        self.tenants(self.review_below..to).collect()
+    pub(crate) fn take_rescan(&mut self, max: usize) -> Vec<RowRef> {
+        let to = self.rescan_below;
+        self.rescan_below = to.saturating_sub(max);
+        self.rows_in(self.rescan_below..to).collect()
     }
 
     /// Up to `most` rows of windows that ended by `now` and were not handed out since.
-    pub(crate) fn take_ended(&mut self, now: UnixMillis, most: usize) -> Vec<RowRef> {
+    pub(crate) fn take_ended(&mut self, now: UnixMillis, max: usize) -> Vec<RowRef> {
         let mut ended = Vec::new();
         for (end, rows) in self.windows.range_mut(..=now) {
             let take = rows
                 .slots
                 .len()
-                .saturating_sub(rows.released)
-                .min(most - ended.len());
-            let slots = rows.slots.iter().skip(rows.released).take(take);
+                .saturating_sub(rows.visited)
+                .min(max - ended.len());
+            let slots = rows.slots.iter().skip(rows.visited).take(take);
             ended.extend(slots.map(|slot| (*slot, *end)));
-            rows.released += take;
-            if ended.len() >= most {
+            rows.visited += take;
+            if ended.len() >= max {
                 break;
             }
         }
-        self.still_there(ended)
+        self.resolve_slots(ended)
     }
 
     /// Up to `most` rows of windows that ended by `end`, but for those whose end `is_kept`; they are handed out once, to
@@ -174,35 +174,35 @@ impl RowStore {
     pub(crate) fn take_expired(
         &mut self,
         end: UnixMillis,
-        is_kept: impl Fn(UnixMillis) -> bool,
-        most: usize,
+        is_retained: impl Fn(UnixMillis) -> bool,
+        max: usize,
     ) -> Vec<RowRef> {
         let mut expired = Vec::new();
         loop {
             let mut windows = self.windows.range_mut(..=end);
-            let Some((window_end, rows)) = windows.find(|(end, _)| !is_kept(**end)) else {
+            let Some((window_end, rows)) = windows.find(|(end, _)| !is_retained(**end)) else {
                 break;
             };
             let window_end = *window_end;
-            let from = rows.slots.len().saturating_sub(most - expired.len());
+            let from = rows.slots.len().saturating_sub(max - expired.len());
             expired.extend(rows.slots.drain(from..).map(|slot| (slot, window_end)));
             if !rows.slots.is_empty() {
                 break;
             }
             self.windows.remove(&window_end);
         }
-        self.still_there(expired)
+        self.resolve_slots(expired)
     }
 
-    fn still_there(&self, listed: Vec<(u32, UnixMillis)>) -> Vec<RowRef> {
+    fn resolve_slots(&self, listed: Vec<(u32, UnixMillis)>) -> Vec<RowRef> {
         let rows = listed.into_iter();
-        rows.filter_map(|(slot, end)| self.tenant_until(slot, end))
+        rows.filter_map(|(slot, end)| self.row_ending_at(slot, end))
             .collect()
     }
 
     /// The tenant of `slot` if its window ends at `window_end`.
-    fn tenant_until(&self, slot: u32, window_end: UnixMillis) -> Option<RowRef> {
-        let (row, state) = self.tenant(slot)?;
+    fn row_ending_at(&self, slot: u32, window_end: UnixMillis) -> Option<RowRef> {
+        let (row, state) = self.by_slot(slot)?;
         (state.window_end() == window_end).then_some(row)
     }
 
@@ -211,22 +211,22 @@ impl RowStore {
         &self,
         ended: UnixMillis,
         expired: UnixMillis,
-        is_kept: impl Fn(UnixMillis) -> bool,
+        is_retained: impl Fn(UnixMillis) -> bool,
     ) -> bool {
-        self.review_below > 0
+        self.rescan_below > 0
             || self
                 .windows
                 .range(..=ended)
-                .any(|(end, rows)| *end <= expired && !is_kept(*end) || rows.released < rows.slots.len())
+                .any(|(end, rows)| *end <= expired && !is_retained(*end) || rows.visited < rows.slots.len())
     }
 
     /// Every row known.
     pub(crate) fn all(&self) -> impl Iterator<Item = RowRef> {
-        self.tenants(0..self.places.len())
+        self.rows_in(0..self.indices.len())
     }
 
-    fn tenants(&self, slots: Range<usize>) -> impl Iterator<Item = RowRef> {
-        let places = (0_u32..).zip(&self.places).take(slots.end).skip(slots.start);
-        places.filter_map(|(slot, _)| self.tenant(slot).map(|(row, _)| row))
+    fn rows_in(&self, slots: Range<usize>) -> impl Iterator<Item = RowRef> {
+        let indices = (0_u32..).zip(&self.indices).take(slots.end).skip(slots.start);
+        indices.filter_map(|(slot, _)| self.by_slot(slot).map(|(row, _)| row))
     }
 }

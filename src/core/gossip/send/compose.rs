@@ -6,59 +6,59 @@ use smallvec::SmallVec;
 use weir_rules::UnixMillis;
 
 use crate::gossip::codec::{self, Delta, DeltaRow, Grant, Interval, Version};
-use crate::gossip::log::replica_logs::HeldLog;
+use crate::gossip::log::replica_logs::ReplicaLog;
 use crate::gossip::log::version_log::{LogEntry, OriginIndex};
-use crate::gossip::rows::origin::{OWN, Origin};
-use crate::gossip::status::Parts;
+use crate::gossip::rows::origin::{LOCAL, Origin};
+use crate::gossip::status::StateView;
 use crate::replica::ReplicaId;
 use crate::table::RowView;
 
 /// A delta, and the bytes that it takes in a frame at most.
 #[derive(Debug)]
-pub(crate) struct Composed {
+pub(crate) struct SizedDelta {
     pub(crate) delta: Delta,
     pub(crate) bytes: usize,
 }
 
 /// Cuts one stretch of one log into deltas.
-pub(crate) struct Composer<'a> {
-    parts: Parts<'a>,
+pub(crate) struct DeltaBuilder<'a> {
+    state: StateView<'a>,
     owner: OriginIndex,
     owner_id: &'a ReplicaId,
-    log: &'a HeldLog,
+    log: &'a ReplicaLog,
     /// Bytes for the rows of a delta, and around them.
-    room: usize,
+    row_bytes_max: usize,
     overhead: usize,
     /// What is left of the stretch.
     after: Version,
     to: Version,
     /// The delta that is being filled: its rows, which of them stands where, and their groups.
     rows: Vec<DeltaRow>,
-    places: HashMap<(u32, OriginIndex), usize>,
+    row_indices: HashMap<(u32, OriginIndex), usize>,
     groups: SmallVec<[(OriginIndex, u64, UnixMillis); 8]>,
     bytes: usize,
-    composed: Vec<Composed>,
+    deltas: Vec<SizedDelta>,
 }
 
-impl<'a> Composer<'a> {
+impl<'a> DeltaBuilder<'a> {
     /// For the log of `owner`; a frame has `room` bytes for deltas. `None` where that replica is not known.
-    pub(crate) fn new(parts: Parts<'a>, owner: OriginIndex, room: usize) -> Option<Self> {
+    pub(crate) fn new(parts: StateView<'a>, owner: OriginIndex, bytes_max: usize) -> Option<Self> {
         let owner_id = parts.origins.get(owner)?.id();
         let overhead = codec::delta_bytes(owner_id);
         Some(Self {
-            parts,
+            state: parts,
             owner,
             owner_id,
-            log: parts.logs.of(owner),
-            room: room.saturating_sub(overhead),
+            log: parts.logs.get(owner),
+            row_bytes_max: bytes_max.saturating_sub(overhead),
             overhead,
             after: 0,
             to: 0,
             rows: Vec::new(),
-            places: HashMap::new(),
+            row_indices: HashMap::new(),
             groups: SmallVec::new(),
             bytes: 0,
-            composed: Vec::new(),
+            deltas: Vec::new(),
         })
     }
 
@@ -66,46 +66,46 @@ impl<'a> Composer<'a> {
     ///
     /// A row that has moved to a later position is still sent at the position that it left, until the log is compacted.
     /// The position of an evicted row is empty.
-    pub(crate) fn compose(mut self, interval: Interval, most: usize) -> Vec<Composed> {
+    pub(crate) fn compose(mut self, interval: Interval, max: usize) -> Vec<SizedDelta> {
         (self.after, self.to) = (interval.after, interval.to);
-        self.run(most);
-        self.composed
+        self.add_entries(max);
+        self.deltas
     }
 
-    fn run(&mut self, most: usize) {
-        let (log, parts) = (self.log, self.parts);
+    fn add_entries(&mut self, max: usize) {
+        let (log, parts) = (self.log, self.state);
         let end = self.to;
         for entry in log.above(self.after).take_while(|entry| entry.version() <= end) {
-            let Some((row, state)) = parts.rows.at(entry) else {
+            let Some((row, state)) = parts.rows.by_entry(entry) else {
                 continue;
             };
             let Some(view) = parts.counters.view(row) else {
                 continue;
             };
             let peer_count = state.peer(entry.subject()).map(|peer| peer.count());
-            let count = if entry.subject() == OWN {
+            let count = if entry.subject() == LOCAL {
                 view.published
             } else {
                 peer_count.unwrap_or_default()
             };
-            if count == 0 || self.moves_within(&entry, count) {
+            if count == 0 || self.move_row(&entry, count) {
                 continue;
             }
             let grants = parts.transfers.grants_of(row, entry.subject());
             if !self.fits(&entry, count, &grants, &view) {
-                self.close(entry.version() - 1);
-                if self.composed.len() >= most {
+                self.finish_delta(entry.version() - 1);
+                if self.deltas.len() >= max {
                     return;
                 }
             }
             self.push(&entry, count, grants, &view);
         }
-        self.close(end);
+        self.finish_delta(end);
     }
 
     /// The row already stands in this delta at a place it has left since: it moves to this one.
-    fn moves_within(&mut self, entry: &LogEntry, count: u64) -> bool {
-        let Some(at) = self.places.get(&(entry.slot(), entry.subject())) else {
+    fn move_row(&mut self, entry: &LogEntry, count: u64) -> bool {
+        let Some(at) = self.row_indices.get(&(entry.slot(), entry.subject())) else {
             return false;
         };
         let Some(row) = self.rows.get_mut(*at) else {
@@ -123,11 +123,11 @@ impl<'a> Composer<'a> {
         if entry.subject() == self.owner {
             None
         } else {
-            self.parts.origins.get(entry.subject()).map(Origin::id)
+            self.state.origins.get(entry.subject()).map(Origin::id)
         }
     }
 
-    fn cost(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
+    fn row_bytes(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> usize {
         // A row may move to a later place of its delta, so it is charged at the last.
         let row = codec::row_bytes(self.to - self.after, count) + codec::grants_bytes(grants);
         let is_known = self.groups.contains(&Self::group(entry, view));
@@ -139,16 +139,16 @@ impl<'a> Composer<'a> {
     }
 
     fn fits(&self, entry: &LogEntry, count: u64, grants: &[Grant], view: &RowView) -> bool {
-        self.rows.is_empty() || self.bytes + self.cost(entry, count, grants, view) <= self.room
+        self.rows.is_empty() || self.bytes + self.row_bytes(entry, count, grants, view) <= self.row_bytes_max
     }
 
     fn push(&mut self, entry: &LogEntry, count: u64, grants: Vec<Grant>, view: &RowView) {
-        self.bytes += self.cost(entry, count, &grants, view);
+        self.bytes += self.row_bytes(entry, count, &grants, view);
         let group = Self::group(entry, view);
         if !self.groups.contains(&group) {
             self.groups.push(group);
         }
-        self.places
+        self.row_indices
             .insert((entry.slot(), entry.subject()), self.rows.len());
         let subject = self.subject(entry).cloned();
         self.rows.push(DeltaRow {
@@ -161,7 +161,7 @@ impl<'a> Composer<'a> {
     }
 
     /// Ends the current delta at `to`.
-    fn close(&mut self, to: Version) {
+    fn finish_delta(&mut self, to: Version) {
         if to <= self.after {
             return;
         }
@@ -178,33 +178,33 @@ impl<'a> Composer<'a> {
             paused: false,
             rows,
         };
-        self.composed.push(Composed {
+        self.deltas.push(SizedDelta {
             delta,
             bytes: self.overhead + self.bytes,
         });
         self.after = to;
-        self.places.clear();
+        self.row_indices.clear();
         self.groups.clear();
         self.bytes = 0;
     }
 }
 
 /// Deltas packed into frames: in version 1 one a frame, later as many as fit.
-pub(crate) struct Frames {
+pub(crate) struct FramePacker {
     frames: Vec<Vec<Delta>>,
-    room: usize,
-    left: usize,
-    packs: bool,
+    bytes_max: usize,
+    bytes_left: usize,
+    can_pack: bool,
 }
 
-impl Frames {
+impl FramePacker {
     /// Frames in which deltas may take `room` bytes.
-    pub(crate) fn new(room: usize, frame_version: u8) -> Self {
+    pub(crate) fn new(bytes_max: usize, frame_version: u8) -> Self {
         Self {
             frames: Vec::new(),
-            room,
-            left: 0,
-            packs: frame_version > 1,
+            bytes_max,
+            bytes_left: 0,
+            can_pack: frame_version > 1,
         }
     }
 
@@ -212,26 +212,26 @@ impl Frames {
         self.frames.len()
     }
 
-    pub(crate) fn push(&mut self, composed: Composed) {
-        let Composed { delta, bytes } = composed;
+    pub(crate) fn push(&mut self, composed: SizedDelta) {
+        let SizedDelta { delta, bytes } = composed;
         match self
             .frames
             .last_mut()
-            .filter(|_| self.packs && bytes <= self.left)
+            .filter(|_| self.can_pack && bytes <= self.bytes_left)
         {
             Some(frame) => frame.push(delta),
             None => {
                 self.frames.push(vec![delta]);
-                self.left = self.room;
+                self.bytes_left = self.bytes_max;
             }
         }
-        self.left = self.left.saturating_sub(bytes);
+        self.bytes_left = self.bytes_left.saturating_sub(bytes);
     }
 
     /// All frames; the last says that there `is_more`.
-    pub(crate) fn done(mut self, is_more: bool) -> Vec<Vec<Delta>> {
+    pub(crate) fn finish(mut self, is_truncated: bool) -> Vec<Vec<Delta>> {
         if let Some(last) = self.frames.last_mut().and_then(|frame| frame.last_mut()) {
-            last.paused = is_more;
+            last.paused = is_truncated;
         }
         self.frames
     }

@@ -9,8 +9,8 @@ use weir_rules::{FRAME_VERSION_MIN, Now, RowKey};
 
 use super::pacer::Pacer;
 use crate::gossip::codec::{
-    self, Body, CONFIRMATION_BYTES_MAX, Condition, Confirmation, ConfirmationFrame, Delta, Digest,
-    FRAME_VERSION, FRAME_VERSION_RIGHTS, Frame, LEASE_HEADER_BYTES_MAX, Layout, LeaseFrame, LeaseMessage,
+    self, Body, CONFIRMATION_BYTES_MAX, NodeCondition, Confirmation, ConfirmationFrame, Delta, Digest,
+    FRAME_VERSION, FRAME_VERSION_TOKENS, Frame, LEASE_HEADER_BYTES_MAX, ArbiterLayout, LeaseFrame, LeaseMessage,
     Transfer,
 };
 use crate::gossip::config::ReplicationConfig;
@@ -36,8 +36,8 @@ pub(crate) struct LeaseBatch {
     pub(crate) messages: Vec<(RowKey, LeaseMessage)>,
     pub(crate) echo: Option<u64>,
     pub(crate) wants_echo: bool,
-    pub(crate) condition: Condition,
-    pub(crate) layout: Layout,
+    pub(crate) condition: NodeCondition,
+    pub(crate) layout: ArbiterLayout,
     /// The probe fills a datagram.
     pub(crate) is_padded: bool,
 }
@@ -46,26 +46,26 @@ pub(crate) struct LeaseBatch {
 pub(crate) struct Outbox {
     me: ReplicaId,
     frame_version: u8,
-    room: usize,
+    body_bytes_max: usize,
     frames: VecDeque<Transmit>,
     repair_pacer: Pacer,
-    repairs: u64,
-    digests: u64,
+    repairs_sent: u64,
+    digests_sent: u64,
     /// Frames dropped since [`Outbox::take_dropped`].
     dropped: u64,
 }
 
 impl Outbox {
     pub(crate) fn new(me: ReplicaId, config: &ReplicationConfig) -> Self {
-        let repairs_a_second = config.repair_frames_per_second;
-        let frame_time = Duration::from_secs(1) / repairs_a_second.max(1);
+        let repair_rate = config.repair_frames_per_second;
+        let frame_time = Duration::from_secs(1) / repair_rate.max(1);
         Self {
             frame_version: FRAME_VERSION,
-            room: config.frame_bytes_max.saturating_sub(codec::frame_bytes(&me)),
+            body_bytes_max: config.frame_bytes_max.saturating_sub(codec::frame_bytes(&me)),
             frames: VecDeque::new(),
-            repair_pacer: Pacer::new(frame_time, repairs_a_second / 10),
-            repairs: 0,
-            digests: 0,
+            repair_pacer: Pacer::new(frame_time, repair_rate / 10),
+            repairs_sent: 0,
+            digests_sent: 0,
             dropped: 0,
             me,
         }
@@ -82,17 +82,17 @@ impl Outbox {
     }
 
     /// Whether frames of this version can move rights.
-    pub(crate) fn can_move_rights(&self) -> bool {
-        self.frame_version >= FRAME_VERSION_RIGHTS
+    pub(crate) fn supports_transfers(&self) -> bool {
+        self.frame_version >= FRAME_VERSION_TOKENS
     }
 
     /// Bytes that deltas or transfers of one frame may take.
-    pub(crate) fn room(&self) -> usize {
-        self.room
+    pub(crate) fn body_bytes_max(&self) -> usize {
+        self.body_bytes_max
     }
 
     /// The next frame to send.
-    pub(crate) fn next(&mut self) -> Option<Transmit> {
+    pub(crate) fn pop(&mut self) -> Option<Transmit> {
         self.frames.pop_front()
     }
 
@@ -102,7 +102,7 @@ impl Outbox {
     }
 
     /// Returns how many more frames can wait.
-    pub(crate) fn vacancies(&self) -> usize {
+    pub(crate) fn free_slots(&self) -> usize {
         FRAMES_MAX - self.frames.len()
     }
 
@@ -117,8 +117,8 @@ impl Outbox {
     }
 
     /// Repairs and digests sent since start.
-    pub(crate) fn repairs_and_digests(&self) -> (u64, u64) {
-        (self.repairs, self.digests)
+    pub(crate) fn sent_counts(&self) -> (u64, u64) {
+        (self.repairs_sent, self.digests_sent)
     }
 
     /// Pushes `delta` to everybody in `to`.
@@ -131,7 +131,7 @@ impl Outbox {
         let to: Arc<[_]> = Arc::from([to]);
         for deltas in frames {
             self.repair_pacer.charge(now.monotonic);
-            self.repairs += u64::from(self.send_for_repair(Body::Deltas(deltas), &to, now));
+            self.repairs_sent += u64::from(self.send_for_repair(Body::Deltas(deltas), &to, now));
         }
     }
 
@@ -139,7 +139,7 @@ impl Outbox {
     pub(crate) fn send_digest(&mut self, pages: &[Digest], to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
         for page in pages {
-            self.digests += u64::from(self.send_for_repair(Body::Digest(page.clone()), &to, now));
+            self.digests_sent += u64::from(self.send_for_repair(Body::Digest(page.clone()), &to, now));
         }
     }
 
@@ -157,13 +157,13 @@ impl Outbox {
         let mut frame = Vec::new();
         let mut bytes = 0;
         for transfer in transfers {
-            let more = codec::transfer_bytes(&transfer);
-            if bytes + more > self.room && !frame.is_empty() {
+            let size = codec::transfer_bytes(&transfer);
+            if bytes + size > self.body_bytes_max && !frame.is_empty() {
                 let full = std::mem::take(&mut frame);
                 self.send(Body::Transfers(full), Arc::clone(&to), now);
                 bytes = 0;
             }
-            bytes += more;
+            bytes += size;
             frame.push(transfer);
         }
         self.send(Body::Transfers(frame), to, now);
@@ -172,7 +172,7 @@ impl Outbox {
     /// Sends what is confirmed, and what is to be, as many a frame as fit.
     pub(crate) fn send_confirmations(&mut self, confirmations: &[Confirmation], to: SocketAddr, now: Now) {
         let to: Arc<[_]> = Arc::from([to]);
-        for part in confirmations.chunks((self.room / CONFIRMATION_BYTES_MAX).max(1)) {
+        for part in confirmations.chunks((self.body_bytes_max / CONFIRMATION_BYTES_MAX).max(1)) {
             let payload = codec::encode_confirmations(&ConfirmationFrame {
                 sender: self.me.clone(),
                 sent_at: now.wall,
@@ -185,7 +185,7 @@ impl Outbox {
     /// Sends lease messages in as few frames as possible. The first carries the timestamps, unless `probe` needs a padded
     /// frame, which the path may drop.
     pub(crate) fn send_leases(&mut self, batch: LeaseBatch, probe: Option<u64>, to: SocketAddr, now: Now) {
-        let room = self.room.saturating_sub(LEASE_HEADER_BYTES_MAX);
+        let room = self.body_bytes_max.saturating_sub(LEASE_HEADER_BYTES_MAX);
         let to: Arc<[_]> = Arc::from([to]);
         let mut frame = LeaseFrame {
             sender: self.me.clone(),
@@ -211,12 +211,12 @@ impl Outbox {
         frame.echo = batch.echo;
         let mut bytes = 0;
         for (row, message) in batch.messages {
-            let more = codec::lease_message_bytes(&row, message);
-            if bytes + more > room {
+            let size = codec::lease_message_bytes(&row, message);
+            if bytes + size > room {
                 send(&mut frame);
                 bytes = 0;
             }
-            bytes += more;
+            bytes += size;
             frame.messages.push((row, message));
         }
         send(&mut frame);
@@ -275,7 +275,7 @@ mod tests {
             paused: false,
             rows: Vec::new(),
         };
-        for _ in 0..=outbox.vacancies() {
+        for _ in 0..=outbox.free_slots() {
             outbox.push_delta(delta.clone(), &Arc::from([to]), now);
         }
         assert_eq!((outbox.len(), outbox.take_dropped()), (FRAMES_MAX, 1));

@@ -7,7 +7,7 @@ use std::time::Duration;
 pub(crate) struct Pacer {
     interval: Duration,
     burst: u32,
-    theoretical: Duration,
+    arrival_time: Duration,
 }
 
 impl Pacer {
@@ -15,7 +15,7 @@ impl Pacer {
         Self {
             interval,
             burst,
-            theoretical: Duration::ZERO,
+            arrival_time: Duration::ZERO,
         }
     }
 
@@ -24,14 +24,14 @@ impl Pacer {
         self.interval = interval;
     }
 
-    /// The earliest time at which [`Pacer::take`] says yes.
+    /// The earliest time at which [`Pacer::try_acquire`] says yes.
     pub(crate) fn ready_at(&self) -> Duration {
         let tolerance = self.interval * self.burst.saturating_sub(1);
-        self.theoretical.saturating_sub(tolerance)
+        self.arrival_time.saturating_sub(tolerance)
     }
 
     /// Whether one may go now; if so it is counted.
-    pub(crate) fn take(&mut self, now: Duration) -> bool {
+    pub(crate) fn try_acquire(&mut self, now: Duration) -> bool {
         let ready = now >= self.ready_at();
         if ready {
             self.charge(now);
@@ -41,7 +41,7 @@ impl Pacer {
 
     /// Counts one, even if it is early.
     pub(crate) fn charge(&mut self, now: Duration) {
-        self.theoretical = self.theoretical.max(now) + self.interval;
+        self.arrival_time = self.arrival_time.max(now) + self.interval;
     }
 }
 
@@ -54,11 +54,11 @@ mod tests {
         let mut pacer = Pacer::new(Duration::from_millis(1), 3);
         let at = Duration::from_secs(5);
         assert_eq!(
-            [pacer.take(at), pacer.take(at), pacer.take(at), pacer.take(at)],
+            [pacer.try_acquire(at), pacer.try_acquire(at), pacer.try_acquire(at), pacer.try_acquire(at)],
             [true, true, true, false]
         );
         assert_eq!(pacer.ready_at(), at + Duration::from_millis(1));
-        assert!(pacer.take(at + Duration::from_millis(1)));
-        assert!(!pacer.take(at + Duration::from_millis(1)));
+        assert!(pacer.try_acquire(at + Duration::from_millis(1)));
+        assert!(!pacer.try_acquire(at + Duration::from_millis(1)));
     }
 }

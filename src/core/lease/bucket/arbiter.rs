@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{SAVED_FROM, Shape};
+use super::balance::{SAVE_THRESHOLD, PoolShape};
 use crate::lease::pool::ledger::PoolLedger;
 use crate::table::register::Registers;
 
 impl PoolLedger {
     /// Applies a change of a bucket at `now`.
-    pub(crate) fn resize(&mut self, shape: Shape, registers: Registers<'_>, now: UnixMillis) {
+    pub(crate) fn resize(&mut self, shape: PoolShape, registers: Registers<'_>, now: UnixMillis) {
         if self.shape != shape && shape.is_bucket() {
-            let former = std::mem::replace(&mut self.shape, shape);
-            self.balance.refill(former, self.queued, now);
-            self.balance.resize(former, shape);
+            let old = std::mem::replace(&mut self.shape, shape);
+            self.balance.refill(old, self.queued_cost, now);
+            self.balance.resize(old, shape);
             self.save(registers, Duration::ZERO, now);
         }
     }
@@ -26,10 +26,10 @@ impl PoolLedger {
         }
     }
 
-    /// Writes the register of a bucket, as [`Registers::save`] does.
+    /// Writes the register of a bucket, as [`Registers::save_balance`] does.
     pub(crate) fn save(&mut self, registers: Registers<'_>, horizon: Duration, now: UnixMillis) {
         if self.shape.is_bucket() {
-            registers.save(&mut self.balance, self.shape, horizon, now);
+            registers.save_balance(&mut self.balance, self.shape, horizon, now);
         }
     }
 
@@ -37,14 +37,14 @@ impl PoolLedger {
     /// significantly, or it determines their `Retry-After`.
     pub(crate) fn take_urgent_level(&mut self, timeout: Duration, now: UnixMillis) -> bool {
         let (level, shape) = (self.balance.without_holds(), self.shape);
-        let is_empty = level.wait_for(shape, 1) > SAVED_FROM;
+        let is_empty = level.wait_time(shape, 1) > SAVE_THRESHOLD;
         let (full_at, step) = (
             level.full_at(shape),
-            shape.refill_time(shape.significant() * u64::from(!is_empty)),
+            shape.refill_time(shape.report_threshold() * u64::from(!is_empty)),
         );
-        let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed.max(now).plus(step);
-        if is_urgent || full_at < self.pushed {
-            self.pushed = full_at;
+        let is_urgent = full_at > now.plus(timeout) && full_at > self.pushed_full_at.max(now).plus(step);
+        if is_urgent || full_at < self.pushed_full_at {
+            self.pushed_full_at = full_at;
         }
         is_urgent
     }

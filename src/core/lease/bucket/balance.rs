@@ -9,11 +9,11 @@ use bincode::{Decode, Encode};
 use weir_rules::UnixMillis;
 
 use crate::lease::window::size;
-use crate::table::register::Level;
+use crate::table::register::BucketLevel;
 
 /// The level of a bucket is replicated once it takes longer to refill than this, the shortest `Retry-After`. Arbiters remember a
 /// key for at least as long.
-pub(crate) const SAVED_FROM: Duration = Duration::from_secs(1);
+pub(crate) const SAVE_THRESHOLD: Duration = Duration::from_secs(1);
 
 /// Threads read the clock at slightly different times. A clock that is further behind was set back.
 const CLOCK_JITTER: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const DEBT_MILLIS_MAX: i128 = 31 * 86_400_000;
 
 /// The parameters of a token bucket or a concurrency limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
-pub(crate) struct Shape {
+pub(crate) struct PoolShape {
     /// The burst, or the number of slots.
     pub(crate) capacity: u64,
     /// Tokens per period; zero for slots.
@@ -32,7 +32,7 @@ pub(crate) struct Shape {
     pub(crate) period_millis: u64,
 }
 
-impl Shape {
+impl PoolShape {
     pub(crate) fn slots(capacity: u64) -> Self {
         Self {
             capacity,
@@ -58,7 +58,7 @@ impl Shape {
     }
 
     /// Returns the final costs that a node may leave unreported, and its arbiter unreplicated: together a quarter of the burst.
-    pub(crate) fn significant(self) -> u64 {
+    pub(crate) fn report_threshold(self) -> u64 {
         (self.capacity / 8).max(1)
     }
 
@@ -67,12 +67,12 @@ impl Shape {
         i128::from(tokens) * i128::from(self.period_millis)
     }
 
-    fn refill(self, millis: u64) -> i128 {
+    fn refill_units(self, millis: u64) -> i128 {
         i128::from(millis) * i128::from(self.rate)
     }
 
-    fn units_in(self, nanos: u64) -> i128 {
-        self.refill(nanos) / 1_000_000
+    fn units_in_nanos(self, nanos: u64) -> i128 {
+        self.refill_units(nanos) / 1_000_000
     }
 
     /// Rounds down.
@@ -93,50 +93,50 @@ pub(crate) struct Balance {
     missing: i128,
     /// The part of the open holds that the refill has not paid for.
     held: i128,
-    at: UnixMillis,
+    refilled_at: UnixMillis,
     /// The replicated level as it was last read or written.
-    pub(crate) saved: Level,
+    pub(crate) saved: BucketLevel,
     /// A reset, a new shape or the refund of a final cost has made the replicated level obsolete.
     pub(crate) needs_epoch: bool,
 }
 
 impl Balance {
     /// Refills the bucket. Requests that cost `queued` in all have waited in a queue since the last refill.
-    pub(crate) fn refill(&mut self, shape: Shape, queued: u64, now: UnixMillis) {
-        self.missing -= shape.refill(now.0.saturating_sub(self.at.0));
+    pub(crate) fn refill(&mut self, shape: PoolShape, queued: u64, now: UnixMillis) {
+        self.missing -= shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
         if self.missing < 0 {
             let paid = self.held.min(-self.missing);
             let overflow = shape.units(queued).min(CATCH_UP_MILLIS * i128::from(shape.rate));
             (self.held, self.missing) = (self.held - paid, (self.missing + paid).max(-overflow));
         }
-        if now > self.at || self.at.since(now) > CLOCK_JITTER {
-            self.at = now;
+        if now > self.refilled_at || self.refilled_at.since(now) > CLOCK_JITTER {
+            self.refilled_at = now;
         }
     }
 
     /// Like [`Balance::refill`], for a time that may precede the last one by any amount.
-    pub(crate) fn refill_until(&mut self, shape: Shape, queued: u64, then: UnixMillis) {
-        self.refill(shape, queued, then.max(self.at));
+    pub(crate) fn refill_until(&mut self, shape: PoolShape, queued: u64, then: UnixMillis) {
+        self.refill(shape, queued, then.max(self.refilled_at));
     }
 
-    pub(crate) fn hold(&mut self, shape: Shape, tokens: u64) {
+    pub(crate) fn hold(&mut self, shape: PoolShape, tokens: u64) {
         self.held += shape.units(tokens);
     }
 
     /// Makes held `tokens` final, which leaves the room unchanged.
-    pub(crate) fn commit(&mut self, shape: Shape, tokens: u64) {
+    pub(crate) fn commit(&mut self, shape: PoolShape, tokens: u64) {
         let unpaid = self.held.min(shape.units(tokens));
         self.held -= unpaid;
         self.add_missing(shape, unpaid);
     }
 
     /// Refunds all holds except for the `open` ones. A hold that the refill has paid for returns nothing, or it would add to the burst.
-    pub(crate) fn keep_holds(&mut self, shape: Shape, open: u64) {
+    pub(crate) fn cap_holds(&mut self, shape: PoolShape, open: u64) {
         self.held = self.held.min(shape.units(open));
     }
 
     /// Takes `tokens` without a hold, even if the bucket lacks them. If negative, returns final tokens.
-    pub(crate) fn charge(&mut self, shape: Shape, tokens: i64) {
+    pub(crate) fn charge(&mut self, shape: PoolShape, tokens: i64) {
         let units = shape.units(tokens.unsigned_abs());
         if tokens < 0 {
             (self.missing, self.needs_epoch) = ((self.missing - units).max(self.missing.min(0)), true);
@@ -145,18 +145,18 @@ impl Balance {
         }
     }
 
-    fn add_missing(&mut self, shape: Shape, units: i128) {
+    fn add_missing(&mut self, shape: PoolShape, units: i128) {
         let burst = shape.units(shape.capacity);
         let debt_max = burst.max(DEBT_MILLIS_MAX * i128::from(shape.rate));
         self.missing = (self.missing + units).min(burst + debt_max);
     }
 
     /// Applies the replicated `level`: a later epoch replaces this one, and within an epoch the emptier bucket wins.
-    pub(crate) fn merge(&mut self, shape: Shape, level: Level) {
+    pub(crate) fn merge(&mut self, shape: PoolShape, level: BucketLevel) {
         // An epoch is forgotten when its row expires.
         self.saved.epoch = self.saved.epoch.min(level.epoch);
         if level > self.saved {
-            let missing = shape.refill(level.full_at.0.saturating_sub(self.at.0));
+            let missing = shape.refill_units(level.full_at.0.saturating_sub(self.refilled_at.0));
             if level.epoch > self.saved.epoch || missing > self.missing.max(0) {
                 self.missing = missing;
             }
@@ -165,28 +165,28 @@ impl Balance {
     }
 
     /// Lowers the level to that of a holder, which is full in `nanos`, without its tokens that are still `uncharged`.
-    pub(crate) fn lower_to(&mut self, shape: Shape, nanos: u64, uncharged: u64, now: UnixMillis) {
-        let missing = shape.units_in(nanos) - shape.units(uncharged);
+    pub(crate) fn lower_to(&mut self, shape: PoolShape, nanos: u64, uncharged: u64, now: UnixMillis) {
+        let missing = shape.units_in_nanos(nanos) - shape.units(uncharged);
         // The holder may not know of an epoch that has just begun.
-        if missing > 0 && now > UnixMillis(self.saved.epoch).plus(SAVED_FROM) {
-            let since = shape.refill(now.0.saturating_sub(self.at.0));
+        if missing > 0 && now > UnixMillis(self.saved.epoch).plus(SAVE_THRESHOLD) {
+            let since = shape.refill_units(now.0.saturating_sub(self.refilled_at.0));
             self.missing = self.missing.max(missing + since);
         }
     }
 
     /// Replaces the level and the holds by those of the arbiter, each given as the nanoseconds of its refill.
-    pub(crate) fn replace(&mut self, shape: Shape, [missing, held]: [u64; 2], now: UnixMillis) {
-        (self.missing, self.held, self.at) = (shape.units_in(missing), shape.units_in(held), now);
+    pub(crate) fn replace(&mut self, shape: PoolShape, [missing, held]: [u64; 2], now: UnixMillis) {
+        (self.missing, self.held, self.refilled_at) = (shape.units_in_nanos(missing), shape.units_in_nanos(held), now);
         self.needs_epoch = false;
     }
 
     /// Returns the arguments of [`Balance::replace`], with `queued` tokens added to the holds.
-    pub(crate) fn to_nanos(self, shape: Shape, queued: u64) -> [u64; 2] {
+    pub(crate) fn to_nanos(self, shape: PoolShape, queued: u64) -> [u64; 2] {
         [self.missing, self.held + shape.units(queued)].map(|units| shape.nanos_for(units))
     }
 
     /// Keeps the missing tokens when the shape changes. A smaller burst can empty the bucket, but causes no debt.
-    pub(crate) fn resize(&mut self, from: Shape, to: Shape) {
+    pub(crate) fn resize(&mut self, from: PoolShape, to: PoolShape) {
         // At most 76 and 35 bits.
         let convert =
             |units: i128| units * i128::from(to.period_millis) / i128::from(from.period_millis.max(1));
@@ -199,7 +199,7 @@ impl Balance {
     /// Forgets everything but the time.
     pub(crate) fn clear(&mut self) {
         *self = Self {
-            at: self.at,
+            refilled_at: self.refilled_at,
             ..Self::default()
         };
     }
@@ -208,25 +208,25 @@ impl Balance {
         Self { held: 0, ..self }
     }
 
-    pub(crate) fn full_at(self, shape: Shape) -> UnixMillis {
-        self.at.plus(shape.time_for(self.missing + self.held))
+    pub(crate) fn full_at(self, shape: PoolShape) -> UnixMillis {
+        self.refilled_at.plus(shape.time_for(self.missing + self.held))
     }
 
     /// Returns the room in whole tokens.
-    pub(crate) fn tokens(self, shape: Shape) -> u64 {
+    pub(crate) fn tokens(self, shape: PoolShape) -> u64 {
         let room = shape.units(shape.capacity) - self.missing - self.held;
         u64::try_from(room / i128::from(shape.period_millis.max(1))).unwrap_or(0)
     }
 
     /// Returns whether the bucket has room for the implicit leases of all `nodes`, and is half full. Always true for slots.
-    pub(crate) fn has_plenty(self, shape: Shape, nodes: u64) -> bool {
+    pub(crate) fn has_headroom(self, shape: PoolShape, nodes: u64) -> bool {
         let leases = shape.units(size::implicit(shape.capacity, nodes) * nodes);
         let burst = shape.units(shape.capacity);
         burst - self.missing - self.held >= leases.max(burst / 2)
     }
 
     /// Returns the time until requests that cost `tokens` in all can have been served.
-    pub(crate) fn wait_for(self, shape: Shape, tokens: u64) -> Duration {
+    pub(crate) fn wait_time(self, shape: PoolShape, tokens: u64) -> Duration {
         shape.time_for(self.missing + self.held + shape.units(tokens) - shape.units(shape.capacity))
     }
 }
@@ -237,15 +237,15 @@ mod tests {
 
     use super::*;
 
-    const SHAPE: Shape = Shape {
+    const SHAPE: PoolShape = PoolShape {
         capacity: 10,
         rate: 1,
         period_millis: 1_000,
     };
 
-    fn merged(levels: &[Level]) -> UnixMillis {
+    fn merged(levels: &[BucketLevel]) -> UnixMillis {
         let mut balance = Balance::default();
-        let mut register = Level::default();
+        let mut register = BucketLevel::default();
         for level in levels {
             register = register.max(*level);
             balance.merge(SHAPE, register);
@@ -259,11 +259,11 @@ mod tests {
             capacity in 1..1_000_u64, rate in 1..10_000_u64, period_millis in 100..100_000_u64,
             spent in 0..3_000_i64, held in 0..1_000_u64, cost in 1..1_000_u64,
         ) {
-            let (shape, cost) = (Shape { capacity, rate, period_millis }, cost.min(capacity));
+            let (shape, cost) = (PoolShape { capacity, rate, period_millis }, cost.min(capacity));
             let mut balance = Balance::default();
             balance.charge(shape, spent);
             balance.hold(shape, held);
-            let wait = u64::try_from(balance.wait_for(shape, cost).as_millis()).unwrap();
+            let wait = u64::try_from(balance.wait_time(shape, cost).as_millis()).unwrap();
             balance.refill(shape, 0, UnixMillis(wait.saturating_sub(1)));
             prop_assert_eq!(balance.tokens(shape) >= cost, wait == 0);
             balance.refill(shape, 0, UnixMillis(wait));
@@ -274,7 +274,7 @@ mod tests {
         fn a_balance_ends_at_the_latest_level_whichever_it_reads_first(
             levels in proptest::collection::vec((0..3_u64, 0..50_000_u64), 1..8).prop_shuffle(),
         ) {
-            let level = |(epoch, full_at): &(u64, u64)| Level { epoch: *epoch, full_at: UnixMillis(*full_at) };
+            let level = |(epoch, full_at): &(u64, u64)| BucketLevel { epoch: *epoch, full_at: UnixMillis(*full_at) };
             let latest = levels.iter().max().unwrap().1;
             prop_assert_eq!(merged(&Vec::from_iter(levels.iter().map(level))), UnixMillis(latest));
         }
@@ -294,7 +294,7 @@ mod tests {
                     open.remove(0);
                     balance.refill(SHAPE, 0, UnixMillis(end));
                     balance.commit(SHAPE, if is_refunded { 0 } else { tokens });
-                    balance.keep_holds(SHAPE, open.iter().map(|hold| hold.1).sum());
+                    balance.cap_holds(SHAPE, open.iter().map(|hold| hold.1).sum());
                 }
                 balance.refill(SHAPE, 0, UnixMillis(now));
                 let full_at = balance.full_at(SHAPE).0;
@@ -325,10 +325,10 @@ mod tests {
     #[test]
     fn a_smaller_burst_keeps_the_debt_and_adds_none() {
         for (spent, wait) in [(1, 0), (10, 1), (25, 16)] {
-            let (mut balance, smaller) = (Balance::default(), Shape { capacity: 2, ..SHAPE });
+            let (mut balance, smaller) = (Balance::default(), PoolShape { capacity: 2, ..SHAPE });
             balance.charge(SHAPE, spent);
             balance.resize(SHAPE, smaller);
-            assert_eq!(balance.wait_for(smaller, 1).as_secs(), wait);
+            assert_eq!(balance.wait_time(smaller, 1).as_secs(), wait);
         }
     }
 }

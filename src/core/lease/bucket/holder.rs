@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::balance::{SAVED_FROM, Shape};
+use super::balance::{SAVE_THRESHOLD, PoolShape};
 use crate::lease::pool::{Pool, Sharing};
 use crate::table::register::Registers;
 
@@ -23,12 +23,12 @@ impl Pool {
         };
         self.is_owner = !sharing.is_shared();
         if !is_current && self.shape.is_bucket() {
-            self.balance.keep_holds(self.shape, self.refunds.pending);
-            self.merge(registers, now);
+            self.balance.cap_holds(self.shape, self.refunds.pending);
+            self.merge_level(registers, now);
         }
     }
 
-    pub(crate) fn merge(&mut self, registers: Registers<'_>, now: UnixMillis) {
+    pub(crate) fn merge_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.shape.is_bucket() {
             self.refill_until(now);
             self.balance.merge(self.shape, registers.level(now));
@@ -39,12 +39,12 @@ impl Pool {
     pub(crate) fn save(&mut self, registers: Registers<'_>, now: UnixMillis) {
         if self.is_owner && self.shape.is_bucket() {
             self.charged = self.spent();
-            registers.save(&mut self.balance, self.shape, SAVED_FROM, now);
+            registers.save_balance(&mut self.balance, self.shape, SAVE_THRESHOLD, now);
         }
     }
 
     /// Changes the shape of a bucket that this node decides alone. Unless this pool has the level, the register has it in the first shape.
-    pub(crate) fn convert(&mut self, registers: Registers<'_>, [from, to]: [Shape; 2], now: UnixMillis) {
+    pub(crate) fn convert_shape(&mut self, registers: Registers<'_>, [from, to]: [PoolShape; 2], now: UnixMillis) {
         self.update(if self.is_owner { self.shape } else { from }, now);
         self.load(registers, Sharing::default(), now);
         self.resize(to);
@@ -52,10 +52,10 @@ impl Pool {
     }
 
     /// Records the level as far as this node knows it, before the bucket moves to another ID.
-    pub(crate) fn hand_over(&mut self, registers: Registers<'_>, now: UnixMillis) {
+    pub(crate) fn export_level(&mut self, registers: Registers<'_>, now: UnixMillis) {
         self.balance.needs_epoch &= std::mem::take(&mut self.is_owner);
-        self.merge(registers, now);
-        registers.save(&mut self.balance, self.shape, Duration::ZERO, now);
+        self.merge_level(registers, now);
+        registers.save_balance(&mut self.balance, self.shape, Duration::ZERO, now);
     }
 
     /// Returns whether the bucket has `cost` tokens apart from its holds.
@@ -64,7 +64,7 @@ impl Pool {
     }
 
     /// Dates the next report's costs, so that the arbiter does not count them as refilled.
-    pub(crate) fn note_cost(&mut self, now: UnixMillis) {
+    pub(crate) fn record_spend_time(&mut self, now: UnixMillis) {
         self.spent_at = self.spent_at.max(now);
     }
 

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use weir_rules::{Companion, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
+use weir_rules::{CompanionKind, KeyHash, LimitKind, Period, RuleId, RuleIds, SyncMode, UnixMillis, WindowLimit};
 
-use super::balance::Shape;
+use super::balance::PoolShape;
 use crate::clients::{ClientId, OverrideKind};
 use crate::counters::Counters;
 use crate::lease::pool::{Pool, PoolKey, Sharing};
 use crate::table::register::Registers;
 
 /// Changed limits of clients are collected for this long, because each update reads all of them.
-const CLIENTS_INTERVAL: Duration = Duration::from_millis(100);
+const CLIENT_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The buckets of all rules, by ID.
 pub(crate) type Buckets = BTreeMap<RuleId, Bucket>;
@@ -21,10 +21,10 @@ pub(crate) type Buckets = BTreeMap<RuleId, Bucket>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bucket {
     pub(crate) id: RuleId,
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
     /// The rule's family ID, if clients can have limits of their own.
-    pub(crate) client_limits: Option<RuleId>,
+    pub(crate) family: Option<RuleId>,
 }
 
 /// The shapes of all buckets at one time, with the runtime limits of clients.
@@ -34,35 +34,35 @@ pub(crate) struct Bucket {
 #[derive(Default)]
 pub(crate) struct BucketShapes {
     buckets: Arc<Buckets>,
-    clients: BTreeMap<PoolKey, Shape>,
+    clients: BTreeMap<PoolKey, PoolShape>,
     /// The version of the clients' limits, and the first end of one.
     version: u64,
     expires_at: Option<UnixMillis>,
-    at: UnixMillis,
+    updated_at: UnixMillis,
 }
 
 impl BucketShapes {
-    pub(crate) fn of(&self, key: PoolKey) -> Option<Shape> {
-        let usual = self.buckets.get(&key.rule)?.shape;
-        Some(self.clients.get(&key).copied().unwrap_or(usual))
+    pub(crate) fn get(&self, key: PoolKey) -> Option<PoolShape> {
+        let base = self.buckets.get(&key.rule)?.shape;
+        Some(self.clients.get(&key).copied().unwrap_or(base))
     }
 
     /// Returns the shapes at `now`, if they may differ from these.
-    pub(crate) fn successor(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
+    pub(crate) fn refreshed(&self, counters: &Counters, now: UnixMillis) -> Option<Self> {
         let (store, new_buckets) = (
             counters.client_store(),
-            counters.pools().buckets_after(&self.buckets),
+            counters.pools().buckets_if_changed(&self.buckets),
         );
         let version = store.limits_version();
-        let has_other_clients = version != self.version || self.expires_at.is_some_and(|at| at <= now);
-        let is_recent = (self.at..self.at.plus(CLIENTS_INTERVAL)).contains(&now);
-        if new_buckets.is_none() && (!has_other_clients || is_recent) {
+        let clients_changed = version != self.version || self.expires_at.is_some_and(|at| at <= now);
+        let is_recent = (self.updated_at..self.updated_at.plus(CLIENT_UPDATE_INTERVAL)).contains(&now);
+        if new_buckets.is_none() && (!clients_changed || is_recent) {
             return None;
         }
         let buckets = new_buckets.unwrap_or_else(|| Arc::clone(&self.buckets));
         let mut families: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for bucket in buckets.values() {
-            if let Some(family) = bucket.client_limits {
+            if let Some(family) = bucket.family {
                 families.entry(family).or_default().push(*bucket);
             }
         }
@@ -71,7 +71,7 @@ impl BucketShapes {
             store.for_each(OverrideKind::Limits, now, |record| {
                 for bucket in families.get(&record.client.family()).into_iter().flatten() {
                     let mut limits = record.limits.0.iter();
-                    if let Some(shape) = limits.find_map(|limit| replacement(bucket.shape, limit)) {
+                    if let Some(shape) = limits.find_map(|limit| override_shape(bucket.shape, limit)) {
                         let (rule, key) = (bucket.id, record.client.key());
                         clients.insert(PoolKey { rule, key }, shape);
                         expires_at = expires_at.into_iter().chain([record.until()]).min();
@@ -84,26 +84,26 @@ impl BucketShapes {
             clients,
             version,
             expires_at,
-            at: now,
+            updated_at: now,
         })
     }
 
     /// Returns whether a bucket has an ID that `former` lacks.
-    pub(crate) fn adds_to(&self, former: &Self) -> bool {
-        self.buckets.keys().any(|id| !former.buckets.contains_key(id))
+    pub(crate) fn has_new_ids(&self, old: &Self) -> bool {
+        self.buckets.keys().any(|id| !old.buckets.contains_key(id))
     }
 
     /// Converts the levels of the buckets whose shape has changed since `former`, if this node `arbitrates` them or decides alone.
     pub(crate) fn convert_levels(
         &self,
-        former: &Self,
+        old: &Self,
         counters: &Counters,
         arbitrates: impl Fn(KeyHash) -> bool,
         now: UnixMillis,
     ) {
-        let mut keys = BTreeSet::from_iter(self.clients.keys().chain(former.clients.keys()).copied());
+        let mut keys = BTreeSet::from_iter(self.clients.keys().chain(old.clients.keys()).copied());
         for (&rule, bucket) in self.buckets.iter() {
-            if former
+            if old
                 .buckets
                 .get(&rule)
                 .is_some_and(|previous| previous.shape != bucket.shape)
@@ -117,12 +117,12 @@ impl BucketShapes {
             }
         }
         for key in keys {
-            let shapes = former.of(key).zip(self.of(key)).filter(|(from, to)| from != to);
+            let shapes = old.get(key).zip(self.get(key)).filter(|(from, to)| from != to);
             let Some(((from, to), bucket)) = shapes.zip(self.buckets.get(&key.rule)) else {
                 continue;
             };
-            let registers = Registers::of_pool(counters, key, bucket.mode);
-            let has_same_rule = former
+            let registers = Registers::for_pool(counters, key, bucket.mode);
+            let has_same_rule = old
                 .buckets
                 .get(&key.rule)
                 .is_some_and(|previous| previous.shape == bucket.shape);
@@ -132,8 +132,8 @@ impl BucketShapes {
                 }
             } else if has_same_rule && registers.level(now).full_at > now {
                 // Only the client's limit has changed. Its next request may find no pool that knows the former shape.
-                let convert = |pool: &mut Pool, _| pool.convert(registers, [from, to], now);
-                counters.pools().with(key, Some((from, now)), convert);
+                let convert = |pool: &mut Pool, _| pool.convert_shape(registers, [from, to], now);
+                counters.pools().with_pool(key, Some((from, now)), convert);
             }
         }
     }
@@ -141,8 +141,8 @@ impl BucketShapes {
 
 impl Bucket {
     /// Returns its shape with the runtime limit of the client `key`.
-    pub(crate) fn shape_of(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> Shape {
-        client_shape(self.shape, self.client_limits, counters, key, now)
+    pub(crate) fn shape_of(self, counters: &Counters, key: KeyHash, now: UnixMillis) -> PoolShape {
+        client_shape(self.shape, self.family, counters, key, now)
     }
 
     fn is_shared(self, counters: &Counters) -> bool {
@@ -151,7 +151,7 @@ impl Bucket {
 
     /// Returns the keys that have a level register. Scans the counter table.
     fn saved_keys(self, counters: &Counters) -> BTreeSet<KeyHash> {
-        let (levels, mut keys) = (self.id.companion(Companion::Level), BTreeSet::new());
+        let (levels, mut keys) = (self.id.companion(CompanionKind::BucketLevel), BTreeSet::new());
         counters.for_each_live(|_, view| keys.extend((view.key.rule == levels).then_some(view.key.key)));
         keys
     }
@@ -172,18 +172,18 @@ impl Bucket {
         }
         for key in keys {
             let [from, to] = [previous, self].map(|bucket| {
-                let registers = Registers::of_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
+                let registers = Registers::for_pool(counters, PoolKey { rule: bucket.id, key }, self.mode);
                 (registers, bucket.shape_of(counters, key, now))
             });
             convert_level(from, to, is_obsolete, now);
             let pool = PoolKey { rule: self.id, key };
             if previous.id != self.id && self.is_shared(counters) {
                 // A lease from an earlier use of this ID ignores the new level.
-                counters.pools().with(pool, None, |pool, _| pool.restart());
+                counters.pools().with_pool(pool, None, |pool, _| pool.restart());
             } else if previous.id != self.id {
                 // Without an arbiter, a later limit of the client converts only its pool.
                 let (registers, shape) = to;
-                counters.pools().with(pool, Some((shape, now)), |pool, _| {
+                counters.pools().with_pool(pool, Some((shape, now)), |pool, _| {
                     pool.update(shape, now);
                     pool.load(registers, Sharing::default(), now);
                 });
@@ -195,52 +195,52 @@ impl Bucket {
 /// Gives the bucket in `target` the missing tokens of the one in `source`. Under another ID, nodes that changed earlier may
 /// have used it already, so its level only falls unless it `is_obsolete` or has missed an epoch.
 fn convert_level(
-    (source, from): (Registers<'_>, Shape),
-    (target, to): (Registers<'_>, Shape),
+    (source, from): (Registers<'_>, PoolShape),
+    (target, to): (Registers<'_>, PoolShape),
     is_obsolete: bool,
     now: UnixMillis,
 ) {
-    let (mut balance, saved) = (source.balance(from, now), target.level(now));
+    let (mut balance, saved) = (source.load_balance(from, now), target.level(now));
     balance.resize(from, to);
     balance.needs_epoch = is_obsolete || balance.saved.epoch > saved.epoch;
     balance.saved = saved;
-    target.save(&mut balance, to, Duration::ZERO, now);
+    target.save_balance(&mut balance, to, Duration::ZERO, now);
 }
 
 /// Returns the shape of a pool with the runtime limit that the client `key` of the rule `family` has.
 pub(crate) fn client_shape(
-    usual: Shape,
+    base: PoolShape,
     family: Option<RuleId>,
     counters: &Counters,
     key: KeyHash,
     now: UnixMillis,
-) -> Shape {
+) -> PoolShape {
     let (store, client) = (
         counters.client_store(),
         family.map(|family| ClientId::new(family, key)),
     );
-    let own = client.and_then(|client| store.find_limit(client, now, |limit| replacement(usual, limit)));
-    own.unwrap_or(usual)
+    let custom = client.and_then(|client| store.find_limit(client, now, |limit| override_shape(base, limit)));
+    custom.unwrap_or(base)
 }
 
 /// Returns the shape of a client's `limit`, if that replaces the `usual` one.
-fn replacement(usual: Shape, limit: &WindowLimit) -> Option<Shape> {
+fn override_shape(base: PoolShape, limit: &WindowLimit) -> Option<PoolShape> {
     match limit.kind() {
-        LimitKind::Bucket { burst } if usual.is_bucket() => {
-            Some(bucket_shape(*limit, burst)).filter(|shape| shape.period_millis == usual.period_millis)
+        LimitKind::Bucket { burst } if base.is_bucket() => {
+            Some(bucket_shape(*limit, burst)).filter(|shape| shape.period_millis == base.period_millis)
         }
-        LimitKind::Concurrency if !usual.is_bucket() => Some(Shape::slots(limit.limit.hits())),
+        LimitKind::Concurrency if !base.is_bucket() => Some(PoolShape::slots(limit.limit.hits())),
         _ => None,
     }
 }
 
 /// Returns the ID of a rule's bucket. It depends on the `period`, which is the unit of the level.
 pub(crate) fn bucket_id(ids: RuleIds, period: Period) -> RuleId {
-    ids.of(&format!("rate/{period}"))
+    ids.id(&format!("rate/{period}"))
 }
 
-pub(crate) fn bucket_shape(rate: WindowLimit, burst: u64) -> Shape {
-    Shape {
+pub(crate) fn bucket_shape(rate: WindowLimit, burst: u64) -> PoolShape {
+    PoolShape {
         capacity: burst,
         rate: rate.limit.hits(),
         period_millis: u64::try_from(rate.period.nominal().as_millis()).unwrap_or(u64::MAX),

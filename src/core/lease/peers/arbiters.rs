@@ -4,13 +4,13 @@
 //! declared dead or replaced, only its own keys move, and always to the same node. Nodes learn of these events at different
 //! times, so any other move would give a key two arbiters meanwhile.
 //!
-//! A change of the number of groups does move keys between running arbiters. Nodes therefore state their [`Layout`], and all use
+//! A change of the number of groups does move keys between running arbiters. Nodes therefore state their [`ArbiterLayout`], and all use
 //! the greatest one, which changes on every node with the same announcement.
 
 use siphasher::sip::SipHasher13;
 use weir_rules::KeyHash;
 
-use crate::gossip::codec::Layout;
+use crate::gossip::codec::ArbiterLayout;
 use crate::gossip::log::version_log::OriginIndex;
 
 /// A cluster has one arbiter for this many nodes. With few arbiters the requests of a node share datagrams, and an arbiter
@@ -36,23 +36,23 @@ pub(crate) struct Arbiters {
 }
 
 /// Returns the layout of a node that knows of this many `nodes`.
-pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> Layout {
-    Layout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
+pub(crate) fn layout_of(nodes: usize, has_legacy: bool) -> ArbiterLayout {
+    ArbiterLayout::new(nodes.div_ceil(NODES_PER_ARBITER), has_legacy)
 }
 
 /// Returns the layout to use, given this node's and those that peers have `stated`. Version 0.3.0 follows only its own members,
 /// so a node that has such a peer does the same.
-pub(crate) fn common_layout(own: Layout, stated: impl Iterator<Item = Layout>) -> Layout {
-    if own.is_legacy() {
-        own
+pub(crate) fn common_layout(local: ArbiterLayout, announced: impl Iterator<Item = ArbiterLayout>) -> ArbiterLayout {
+    if local.is_legacy() {
+        local
     } else {
-        stated.fold(own, Layout::max)
+        announced.fold(local, ArbiterLayout::max)
     }
 }
 
 impl Arbiters {
     /// Chooses among the `candidates`, oldest first: ready ones before others, and then the members of a group.
-    pub(crate) fn choose(candidates: &[Candidate], layout: Layout) -> Self {
+    pub(crate) fn choose(candidates: &[Candidate], layout: ArbiterLayout) -> Self {
         let (groups, is_legacy) = (layout.groups(), layout.is_legacy());
         let mut candidates = candidates.to_vec();
         candidates.sort_by_key(|one| !one.is_ready);
@@ -73,7 +73,7 @@ impl Arbiters {
         }
     }
 
-    pub(crate) fn of(&self, key: KeyHash) -> Option<OriginIndex> {
+    pub(crate) fn for_key(&self, key: KeyHash) -> Option<OriginIndex> {
         let weight = |hash: u64| SipHasher13::new_with_keys(hash, 0).hash(&key.0.to_le_bytes());
         let chosen = match *self.nodes {
             [ref only] => Some(only),
@@ -125,12 +125,12 @@ mod tests {
             hashes in proptest::collection::vec(any::<u64>(), 2..100), failed in 0..4_u16, key: u128,
         ) {
             let (mut all, nodes, key) = (candidates(&hashes), hashes.len(), KeyHash(key));
-            let arbiter = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
+            let arbiter = Arbiters::choose(&all, layout_of(nodes, false)).for_key(key);
             all.retain(|candidate| candidate.node != OriginIndex(failed));
-            let next = Arbiters::choose(&all, layout_of(nodes, false)).of(key);
+            let next = Arbiters::choose(&all, layout_of(nodes, false)).for_key(key);
             prop_assert_eq!(next == arbiter, arbiter != Some(OriginIndex(failed)), "suspected");
             if nodes % NODES_PER_ARBITER != 1 {
-                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false)).of(key), next, "dead");
+                prop_assert_eq!(Arbiters::choose(&all, layout_of(nodes - 1, false)).for_key(key), next, "dead");
             }
         }
 
@@ -138,11 +138,11 @@ mod tests {
         fn nodes_with_different_members_use_one_layout_unless_they_have_an_old_peer(
             views in proptest::collection::vec((1..100_usize, proptest::bool::weighted(0.2)), 1..6),
         ) {
-            let stated = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_of(*nodes, *has_legacy)));
-            let used = |own: &Layout| common_layout(*own, stated.iter().copied());
-            let (old, new): (Vec<&Layout>, Vec<_>) = stated.iter().partition(|own| own.is_legacy());
-            prop_assert!(old.iter().all(|own| used(own) == **own));
-            prop_assert!(new.iter().all(|own| used(own) == used(new[0]) && used(own).is_legacy() != old.is_empty()));
+            let announced = Vec::from_iter(views.iter().map(|(nodes, has_legacy)| layout_of(*nodes, *has_legacy)));
+            let used = |local: &ArbiterLayout| common_layout(*local, announced.iter().copied());
+            let (old, new): (Vec<&ArbiterLayout>, Vec<_>) = announced.iter().partition(|local| local.is_legacy());
+            prop_assert!(old.iter().all(|local| used(local) == **local));
+            prop_assert!(new.iter().all(|local| used(local) == used(new[0]) && used(local).is_legacy() != old.is_empty()));
         }
 
         #[test]
@@ -155,7 +155,7 @@ mod tests {
             }
             let weight = |one: &&Candidate| SipHasher13::new_with_keys(one.hash, 0).hash(&key.to_le_bytes());
             let expected = all[..all.len().div_ceil(16)].iter().max_by_key(weight).map(|one| one.node);
-            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true)).of(KeyHash(key)), expected);
+            prop_assert_eq!(Arbiters::choose(&all, layout_of(all.len(), true)).for_key(KeyHash(key)), expected);
         }
     }
 
@@ -167,7 +167,7 @@ mod tests {
         let arbiters = Arbiters::choose(&all, layout_of(all.len(), false));
         assert_eq!(arbiters.nodes().count(), 4);
         for node in arbiters.nodes() {
-            let keys = (0..4_000).filter(|key| arbiters.of(KeyHash(*key)) == Some(node));
+            let keys = (0..4_000).filter(|key| arbiters.for_key(KeyHash(*key)) == Some(node));
             assert!((900..1_100).contains(&keys.count()));
         }
     }

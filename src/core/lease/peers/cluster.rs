@@ -21,12 +21,12 @@ pub(crate) struct Cluster<'a> {
 
 impl Cluster<'_> {
     /// Returns whether requests wait for the answers of `node`.
-    pub(crate) fn is_prompt(self, node: OriginIndex) -> bool {
+    pub(crate) fn is_responsive(self, node: OriginIndex) -> bool {
         self.reachable.binary_search(&node).is_ok() && !self.lagging.contains(&node)
     }
 
     /// Returns the nodes that requests wait for.
-    pub(crate) fn prompt(self) -> impl Iterator<Item = OriginIndex> {
+    pub(crate) fn responsive(self) -> impl Iterator<Item = OriginIndex> {
         let reachable = self.reachable.iter().copied();
         reachable.filter(move |node| !self.lagging.contains(node))
     }

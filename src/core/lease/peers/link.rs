@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use crate::gossip::codec::{Condition, Layout};
+use crate::gossip::codec::{NodeCondition, ArbiterLayout};
 use crate::lease::window::size::peer_timeout;
 
 /// Assumed until the first echo: between two continents.
-const ROUND_TRIP_UNKNOWN: Duration = Duration::from_millis(100);
+const ROUND_TRIP_DEFAULT: Duration = Duration::from_millis(100);
 /// A later echo comes from a peer that was paused.
 const SAMPLE_MAX: Duration = Duration::from_secs(1);
 /// Added to retransmission intervals for the scheduling delays of both nodes.
@@ -32,15 +32,15 @@ pub(crate) fn retry_interval(round_trip: Duration) -> Duration {
 pub(crate) struct Link {
     round_trip: Option<Duration>,
     sampled_at: Duration,
-    silence: Option<Silence>,
+    unanswered: Option<UnansweredProbes>,
     is_suspected: bool,
     /// Full-size probes since the last one that was answered.
     large_unanswered: u32,
     /// When a frame last arrived while one of the nodes was not ready.
     slow_at: Option<Duration>,
-    condition: Condition,
-    layout: Layout,
-    stated_at: UnixMillis,
+    condition: NodeCondition,
+    layout: ArbiterLayout,
+    announced_at: UnixMillis,
     /// Its frames state no condition.
     is_legacy: bool,
     /// The time of a change of this node's condition or layout, until an echo shows that the peer knows of it.
@@ -49,10 +49,10 @@ pub(crate) struct Link {
 
 /// The time since the first probe without an echo.
 #[derive(Clone, Copy, Debug)]
-struct Silence {
+struct UnansweredProbes {
     since: Duration,
-    probes: u32,
-    probe_at: Duration,
+    count: u32,
+    retry_at: Duration,
 }
 
 impl Link {
@@ -61,18 +61,18 @@ impl Link {
     }
 
     pub(crate) fn expected_round_trip(&self) -> Duration {
-        self.round_trip.unwrap_or(ROUND_TRIP_UNKNOWN)
+        self.round_trip.unwrap_or(ROUND_TRIP_DEFAULT)
     }
 
     pub(crate) fn is_suspected(&self) -> bool {
         self.is_suspected
     }
 
-    pub(crate) fn condition(&self) -> Condition {
+    pub(crate) fn condition(&self) -> NodeCondition {
         self.condition
     }
 
-    pub(crate) fn layout(&self) -> Layout {
+    pub(crate) fn layout(&self) -> ArbiterLayout {
         self.layout
     }
 
@@ -83,17 +83,17 @@ impl Link {
     /// Applies the condition and the layout in a frame, unless a later frame has overtaken it.
     pub(crate) fn handle_condition(
         &mut self,
-        condition: Option<Condition>,
-        layout: Layout,
+        condition: Option<NodeCondition>,
+        layout: ArbiterLayout,
         sent_at: UnixMillis,
     ) {
-        if sent_at >= self.stated_at || self.stated_at.since(sent_at) > REORDERING_MAX {
-            (self.condition, self.stated_at) = (condition.unwrap_or_default(), sent_at);
+        if sent_at >= self.announced_at || self.announced_at.since(sent_at) > REORDERING_MAX {
+            (self.condition, self.announced_at) = (condition.unwrap_or_default(), sent_at);
             (self.layout, self.is_legacy) = (layout, condition.is_none());
         }
-        if self.condition == Condition::Lagging {
+        if self.condition == NodeCondition::Lagging {
             // Its echoes are late or lost, and it still uses its leases.
-            (self.silence, self.is_suspected) = (None, false);
+            (self.unanswered, self.is_suspected) = (None, false);
         }
     }
 
@@ -108,17 +108,17 @@ impl Link {
 
     /// Returns whether it needs an echo that no outstanding probe will bring.
     pub(crate) fn needs_probe(&self) -> bool {
-        self.silence.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
+        self.unanswered.is_none() && (self.unconfirmed_since.is_some() || self.round_trip.is_none())
     }
 
     /// Returns for how long a suspect has not answered.
     pub(crate) fn suspected_for(&self, now: Duration) -> Option<Duration> {
-        let silence = self.silence.filter(|_| self.is_suspected)?;
-        Some(now.saturating_sub(silence.since))
+        let probes = self.unanswered.filter(|_| self.is_suspected)?;
+        Some(now.saturating_sub(probes.since))
     }
 
     /// A frame has arrived while one of the nodes is not ready. Lost probes then say nothing about the path.
-    pub(crate) fn note_slow(&mut self, now: Duration) {
+    pub(crate) fn record_slow(&mut self, now: Duration) {
         (self.slow_at, self.large_unanswered) = (Some(now), 0);
     }
 
@@ -127,8 +127,8 @@ impl Link {
     }
 
     /// Returns whether the last full-size probe had no echo, although small ones have.
-    pub(crate) fn doubts_large(&self) -> bool {
-        self.large_unanswered > 0 && self.silence.is_none()
+    pub(crate) fn may_drop_large(&self) -> bool {
+        self.large_unanswered > 0 && self.unanswered.is_none()
     }
 
     pub(crate) fn drops_large(&self) -> bool {
@@ -137,28 +137,28 @@ impl Link {
 
     /// Returns when [`Link::handle_timeout`] is due.
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
-        self.silence.map(|silence| silence.probe_at)
+        self.unanswered.map(|probes| probes.retry_at)
     }
 
     /// Returns the timestamp of a probe that is sent now.
     pub(crate) fn probe(&mut self, is_large: bool, now: Duration) -> u64 {
         let probe_at = now + self.expected_round_trip() * 5 / 4 + 2 * RETRY_MARGIN;
-        self.silence.get_or_insert(Silence {
+        self.unanswered.get_or_insert(UnansweredProbes {
             since: now,
-            probes: 0,
-            probe_at,
+            count: 0,
+            retry_at: probe_at,
         });
         // The lowest bit tells the sizes apart.
-        let stamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
+        let timestamp = u64::try_from(now.as_micros()).unwrap_or(u64::MAX) & !1 | u64::from(is_large);
         if is_large {
             self.large_unanswered = self.large_unanswered.saturating_add(1);
         }
-        stamp
+        timestamp
     }
 
     /// Handles an echo. If it `is_late` because one of the nodes has stalled or lags, it does not measure the path.
-    pub(crate) fn handle_echo(&mut self, stamp: u64, is_late: bool, now: Duration) {
-        let sent = Duration::from_micros(stamp & !1);
+    pub(crate) fn handle_echo(&mut self, timestamp: u64, is_late: bool, now: Duration) {
+        let sent = Duration::from_micros(timestamp & !1);
         // The timestamp is rounded down.
         self.unconfirmed_since
             .take_if(|since| *since < sent + Duration::from_micros(2));
@@ -173,27 +173,27 @@ impl Link {
             });
             self.sampled_at = now;
         }
-        if stamp & 1 == 1 {
+        if timestamp & 1 == 1 {
             self.large_unanswered = 0;
         }
-        (self.silence, self.is_suspected) = (None, false);
+        (self.unanswered, self.is_suspected) = (None, false);
     }
 
     /// Returns whether another probe is due. A node that `is_behind` with its socket suspects no peer.
     pub(crate) fn handle_timeout(&mut self, is_behind: bool, now: Duration) -> bool {
         let timeout = peer_timeout(self.expected_round_trip());
-        let Some(silence) = self.silence.as_mut().filter(|silence| silence.probe_at <= now) else {
+        let Some(probes) = self.unanswered.as_mut().filter(|probes| probes.retry_at <= now) else {
             return false;
         };
-        self.is_suspected |= !is_behind && silence.probes >= PROBES_MIN && now >= silence.since + timeout;
-        silence.probes = silence.probes.saturating_add(1);
+        self.is_suspected |= !is_behind && probes.count >= PROBES_MIN && now >= probes.since + timeout;
+        probes.count = probes.count.saturating_add(1);
         // A suspect is back in use soon after an outage, however long its path.
         let interval = if self.is_suspected {
             peer_timeout(Duration::ZERO)
         } else {
             timeout / PROBES_PER_TIMEOUT
         };
-        silence.probe_at = now + interval;
+        probes.retry_at = now + interval;
         true
     }
 }
@@ -211,8 +211,8 @@ mod tests {
 
     fn measured(round_trip: Duration) -> Link {
         let mut link = Link::default();
-        let stamp = link.probe(false, Duration::ZERO);
-        link.handle_echo(stamp, false, round_trip);
+        let timestamp = link.probe(false, Duration::ZERO);
+        link.handle_echo(timestamp, false, round_trip);
         link
     }
 
@@ -237,8 +237,8 @@ mod tests {
                 (timeout..timeout * 5 / 4).contains(&took),
                 "{took:?} at {round_trip:?}"
             );
-            let stamp = link.probe(false, 5_000 * MS);
-            link.handle_echo(stamp, false, 5_000 * MS + round_trip);
+            let timestamp = link.probe(false, 5_000 * MS);
+            link.handle_echo(timestamp, false, 5_000 * MS + round_trip);
             assert!(!link.is_suspected() && link.poll_timeout().is_none());
         }
     }
@@ -255,20 +255,20 @@ mod tests {
     fn the_backlog_of_a_paused_peer_is_one_sample() {
         let mut link = measured(MS);
         let stamps: Vec<_> = (1..20).map(|at| link.probe(false, at * 100 * MS)).collect();
-        for stamp in stamps {
-            link.handle_echo(stamp, false, 5_000 * MS);
+        for timestamp in stamps {
+            link.handle_echo(timestamp, false, 5_000 * MS);
         }
         assert_eq!(link.round_trip(), Some((3 * MS + SAMPLE_MAX) / 4));
     }
 
     #[test]
     fn an_overtaken_frame_does_not_change_the_condition() {
-        let (mut link, layout) = (Link::default(), Layout::new(2, false));
-        link.handle_condition(Some(Condition::Recovering), layout, UnixMillis(5_000));
-        link.handle_condition(Some(Condition::Ready), Layout::default(), UnixMillis(4_999));
-        assert_eq!((link.condition(), link.layout()), (Condition::Recovering, layout));
-        link.handle_condition(None, Layout::default(), UnixMillis(3_000));
-        assert!(link.condition() == Condition::Ready && link.is_legacy());
+        let (mut link, layout) = (Link::default(), ArbiterLayout::new(2, false));
+        link.handle_condition(Some(NodeCondition::Recovering), layout, UnixMillis(5_000));
+        link.handle_condition(Some(NodeCondition::Ready), ArbiterLayout::default(), UnixMillis(4_999));
+        assert_eq!((link.condition(), link.layout()), (NodeCondition::Recovering, layout));
+        link.handle_condition(None, ArbiterLayout::default(), UnixMillis(3_000));
+        assert!(link.condition() == NodeCondition::Ready && link.is_legacy());
     }
 
     #[test]
@@ -280,11 +280,11 @@ mod tests {
             link.probe(true, now);
             let small = link.probe(false, now);
             link.handle_echo(small, false, now + MS);
-            assert!(link.doubts_large());
+            assert!(link.may_drop_large());
         }
         assert!(link.drops_large());
         let large = link.probe(true, 20_000 * MS);
         link.handle_echo(large, false, 20_001 * MS);
-        assert!(!link.drops_large() && !link.doubts_large());
+        assert!(!link.drops_large() && !link.may_drop_large());
     }
 }

@@ -8,9 +8,9 @@ use weir_rules::{KeyHash, Now, RowKey, UnixMillis};
 use super::arbiters::{Arbiters, Candidate, common_layout, layout_of};
 use super::cluster::Cluster;
 use super::link::{Link, retry_interval};
-use crate::gossip::codec::{Condition, Layout, LeaseFrame, LeaseMessage};
+use crate::gossip::codec::{NodeCondition, ArbiterLayout, LeaseFrame, LeaseMessage};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::{OWN, Origin, Origins};
+use crate::gossip::rows::origin::{LOCAL, Origin, Origins};
 use crate::gossip::send::outbox::{LeaseBatch, Outbox};
 use crate::gossip::send::pacer::Pacer;
 use crate::lease::window::size::peer_timeout;
@@ -30,9 +30,9 @@ pub(crate) const WRITE_OFF_AFTER: Duration = Duration::from_secs(3);
 pub(crate) struct Peers {
     /// The smallest and the largest number of nodes of the last second. Nodes learn of a change at different times, so an arbiter
     /// derives the implicit leases from the first, and a holder its own from the second.
-    pub(crate) sizes: (u64, u64),
+    pub(crate) size_range: (u64, u64),
     /// Messages between the holder and the arbiter in this node.
-    pub(crate) local: Vec<(RowKey, LeaseMessage)>,
+    pub(crate) loopback: Vec<(RowKey, LeaseMessage)>,
     /// The requests and the recalls sent since the start.
     pub(crate) requests: u64,
     pub(crate) recalls: u64,
@@ -47,21 +47,21 @@ pub(crate) struct Peers {
     /// The arbiters that peers would choose without this node.
     standbys: Arbiters,
     /// Of this node, as it was last announced.
-    condition: Condition,
+    condition: NodeCondition,
     /// By this node's members, and whether peers have yet to be told.
-    layout: Layout,
+    layout: ArbiterLayout,
     is_layout_new: bool,
     changed_at: UnixMillis,
     /// Some peer does not know conditions.
     has_legacy: bool,
-    slowest: Duration,
+    max_round_trip: Duration,
     outgoing: BTreeMap<OriginIndex, LeaseBatch>,
     /// Something in `outgoing` cannot wait for a batch.
     is_urgent: bool,
-    batches: Option<Pacer>,
+    batch_pacer: Option<Pacer>,
     last_client: Option<KeyHash>,
     next_probe: (Duration, OriginIndex),
-    surveyed_at: Option<Duration>,
+    probed_all_at: Option<Duration>,
 }
 
 impl Peers {
@@ -85,7 +85,7 @@ impl Peers {
     /// The oldest ready nodes arbitrate, so a node that joins displaces none and an arbiter has caught up long ago.
     fn choose_arbiters(&mut self, origins: &Origins) {
         let answering = self.links.iter().filter(|(_, link)| !link.is_suspected());
-        self.reachable = std::iter::once(OWN)
+        self.reachable = std::iter::once(LOCAL)
             .chain(answering.map(|(peer, _)| *peer))
             .collect();
         self.has_legacy = self.links.values().any(Link::is_legacy);
@@ -98,51 +98,51 @@ impl Peers {
         let candidate = |(node, origin): (OriginIndex, &Origin)| Candidate {
             node,
             hash: origin.hash(),
-            is_ready: self.link(node).map_or(self.condition, Link::condition) == Condition::Ready,
+            is_ready: self.link(node).map_or(self.condition, Link::condition) == NodeCondition::Ready,
         };
         let mut candidates = Vec::from_iter(by_age.into_iter().map(candidate));
         let own = layout_of(self.links.len() + 1, self.has_legacy);
         self.is_layout_new |= std::mem::replace(&mut self.layout, own) != own;
-        let stated = self.reachable.iter().filter_map(|node| self.link(*node));
-        let layout = common_layout(own, stated.map(Link::layout));
+        let links = self.reachable.iter().filter_map(|node| self.link(*node));
+        let layout = common_layout(own, links.map(Link::layout));
         self.arbiters = Arbiters::choose(&candidates, layout);
-        candidates.retain(|candidate| candidate.node != OWN);
+        candidates.retain(|candidate| candidate.node != LOCAL);
         self.standbys = Arbiters::choose(&candidates, layout);
         let lags = |node: &OriginIndex| {
             !self.is_lagging()
                 && self
                     .link(*node)
-                    .is_some_and(|link| link.condition() == Condition::Lagging)
+                    .is_some_and(|link| link.condition() == NodeCondition::Lagging)
         };
         self.lagging = self.reachable.iter().copied().filter(lags).collect();
-        self.find_slowest();
+        self.update_round_trip();
     }
 
-    fn find_slowest(&mut self) {
+    fn update_round_trip(&mut self) {
         let answering = self.links.values().filter(|link| !link.is_suspected());
-        self.slowest = answering.map(Link::expected_round_trip).max().unwrap_or_default();
+        self.max_round_trip = answering.map(Link::expected_round_trip).max().unwrap_or_default();
     }
 
     /// Returns the arbiter of all rows of a client.
     pub(crate) fn arbiter(&self, key: KeyHash) -> OriginIndex {
-        self.arbiters.of(key).unwrap_or(OWN)
+        self.arbiters.for_key(key).unwrap_or(LOCAL)
     }
 
     /// Returns the arbiter of a client if this node fails.
     pub(crate) fn standby(&self, key: KeyHash) -> Option<OriginIndex> {
-        self.standbys.of(key)
+        self.standbys.for_key(key)
     }
 
     /// Returns whether this node has left a client to another arbiter, which all peers learn with its next frame.
     pub(crate) fn has_declined(&self, key: KeyHash) -> bool {
-        self.condition != Condition::Ready && self.arbiter(key) != OWN
+        self.condition != NodeCondition::Ready && self.arbiter(key) != LOCAL
     }
 
     /// Announces the condition of this node. Returns whether it has changed.
-    pub(crate) fn set_condition(&mut self, condition: Condition, origins: &Origins, now: Now) -> bool {
+    pub(crate) fn set_condition(&mut self, condition: NodeCondition, origins: &Origins, now: Now) -> bool {
         // All nodes must choose the same arbiter.
         let condition = if self.has_legacy {
-            Condition::Ready
+            NodeCondition::Ready
         } else {
             condition
         };
@@ -164,13 +164,13 @@ impl Peers {
         self.is_urgent = true;
     }
 
-    pub(crate) fn have_confirmed(&self) -> bool {
+    pub(crate) fn all_confirmed(&self) -> bool {
         self.links.values().all(Link::has_confirmed)
     }
 
     /// Returns whether this node states that it lags.
     pub(crate) fn is_lagging(&self) -> bool {
-        self.condition == Condition::Lagging
+        self.condition == NodeCondition::Lagging
     }
 
     /// Returns the view of an arbiter that derives the implicit leases from this many `nodes`.
@@ -178,15 +178,15 @@ impl Peers {
         Cluster {
             reachable: &self.reachable,
             lagging: &self.lagging,
-            nodes: self.sizes.0,
+            nodes: self.size_range.0,
             timeout: self.timeout(),
-            retry_interval: retry_interval(self.slowest),
+            retry_interval: retry_interval(self.max_round_trip),
         }
     }
 
     /// Returns the time in which a change of this node reaches the others, and the counts that they admit until then return.
     pub(crate) fn settling_time(&self) -> Duration {
-        retry_interval(self.slowest)
+        retry_interval(self.max_round_trip)
     }
 
     /// Returns the number of nodes that take part, this one included.
@@ -221,17 +221,17 @@ impl Peers {
     }
 
     /// Returns the round-trip time of the slowest reachable peer.
-    pub(crate) fn slowest(&self) -> Duration {
-        self.slowest
+    pub(crate) fn max_round_trip(&self) -> Duration {
+        self.max_round_trip
     }
 
     pub(crate) fn timeout(&self) -> Duration {
-        peer_timeout(self.slowest)
+        peer_timeout(self.max_round_trip)
     }
 
     /// Returns the time after which a message to `node` is sent again. Messages to this node are not lost.
     pub(crate) fn retry_interval(&self, node: OriginIndex) -> Duration {
-        let local = || BATCH_INTERVAL + 2 * self.slowest;
+        let local = || BATCH_INTERVAL + 2 * self.max_round_trip;
         self.link(node)
             .map_or_else(local, |link| retry_interval(link.expected_round_trip()))
     }
@@ -240,8 +240,8 @@ impl Peers {
     pub(crate) fn send(&mut self, peer: OriginIndex, row: RowKey, message: LeaseMessage) {
         self.requests += u64::from(message.is_request());
         self.recalls += u64::from(message.is_recall());
-        if peer == OWN {
-            return self.local.push((row, message));
+        if peer == LOCAL {
+            return self.loopback.push((row, message));
         }
         let batch = self.outgoing.entry(peer).or_default();
         // The requests of a single client gain nothing by batching.
@@ -275,7 +275,7 @@ impl Peers {
         let Some(link) = self.links.get_mut(&peer) else {
             return false;
         };
-        let stated = |link: &Link| {
+        let status = |link: &Link| {
             (
                 link.condition(),
                 link.layout(),
@@ -283,20 +283,20 @@ impl Peers {
                 link.is_suspected(),
             )
         };
-        let (was_suspected, before) = (link.is_suspected(), stated(link));
+        let (was_suspected, before) = (link.is_suspected(), status(link));
         link.handle_condition(frame.condition, frame.layout, frame.sent_at);
-        if link.condition() != Condition::Ready || self.condition != Condition::Ready {
-            link.note_slow(now);
+        if link.condition() != NodeCondition::Ready || self.condition != NodeCondition::Ready {
+            link.record_slow(now);
         }
         if let Some(stamp) = frame.echo {
-            let is_late = is_behind || was_suspected || link.condition() == Condition::Lagging;
+            let is_late = is_behind || was_suspected || link.condition() == NodeCondition::Lagging;
             link.handle_echo(stamp, is_late, now);
-            self.slowest = self.slowest.max(link.expected_round_trip());
+            self.max_round_trip = self.max_round_trip.max(link.expected_round_trip());
         }
         if link.poll_timeout().is_none() {
             self.probed.remove(&peer);
         }
-        let has_changed = before != stated(link);
+        let has_changed = before != status(link);
         if has_changed {
             self.choose_arbiters(origins);
         }
@@ -322,8 +322,8 @@ impl Peers {
             }
         }
         // In a partition the next arbiters are silent too. Probing all peers finds them within one more timeout.
-        if suspect.is_some() && self.surveyed_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
-            self.surveyed_at = Some(now);
+        if suspect.is_some() && self.probed_all_at.is_none_or(|at| at + PROBE_INTERVAL <= now) {
+            self.probed_all_at = Some(now);
             due.extend(self.links.keys());
         }
         for peer in due {
@@ -337,7 +337,7 @@ impl Peers {
 
     /// Measures new peers, and checks the others in turn.
     pub(crate) fn handle_tick(&mut self, now: Duration) {
-        self.find_slowest();
+        self.update_round_trip();
         let awaited = self.links.iter().filter(|(_, link)| link.needs_probe());
         for peer in Vec::from_iter(awaited.take(PROBES_PER_TICK).map(|(peer, _)| *peer)) {
             self.probe(peer, false);
@@ -352,13 +352,13 @@ impl Peers {
             .find(|peer| **peer > last)
             .or(self.links.keys().next())
             .copied();
-        self.next_probe = (now + PROBE_INTERVAL, next.unwrap_or(OWN));
-        let doubted = self
+        self.next_probe = (now + PROBE_INTERVAL, next.unwrap_or(LOCAL));
+        let lossy = self
             .links
             .iter()
-            .filter(|(_, link)| link.doubts_large())
+            .filter(|(_, link)| link.may_drop_large())
             .map(|(peer, _)| *peer);
-        for peer in doubted.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
+        for peer in lossy.take(PROBES_PER_TICK).chain(next).collect::<Vec<_>>() {
             self.probe(peer, true);
         }
     }
@@ -369,7 +369,7 @@ impl Peers {
             .iter()
             .filter_map(|peer| self.links.get(peer)?.poll_timeout());
         let batch = (!self.outgoing.is_empty())
-            .then(|| self.batches.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
+            .then(|| self.batch_pacer.map_or(Duration::ZERO, |pacer| pacer.ready_at()));
         probes.chain(batch).min()
     }
 
@@ -379,9 +379,9 @@ impl Peers {
             self.announce_change(now);
         }
         let batches = self
-            .batches
+            .batch_pacer
             .get_or_insert(Pacer::new(BATCH_INTERVAL, BATCH_BURST));
-        if self.outgoing.is_empty() || !self.is_urgent && !batches.take(now.monotonic) {
+        if self.outgoing.is_empty() || !self.is_urgent && !batches.try_acquire(now.monotonic) {
             return;
         }
         self.is_urgent = false;

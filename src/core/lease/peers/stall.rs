@@ -12,8 +12,8 @@ use std::time::Duration;
 use weir_rules::Now;
 
 use crate::gossip::clock_steps::TimeNotice;
-use crate::gossip::codec::Condition;
-use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL};
+use crate::gossip::codec::NodeCondition;
+use crate::gossip::heartbeat::{BEAT_INTERVAL, STALL_THRESHOLD};
 
 /// After a stall of this length the socket may have overflowed. A node also reads its socket for no longer than this.
 const LONG_STALL: Duration = Duration::from_millis(500);
@@ -27,22 +27,22 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 const PAUSE_MIN: Duration = Duration::from_millis(60);
 /// A node is throttled after this many pauses, if it has run for at most this long between them.
 const THROTTLED_PAUSES: u32 = 4;
-const QUOTA_MAX: Duration = Duration::from_millis(90);
+const CPU_QUOTA_MAX: Duration = Duration::from_millis(90);
 /// How long each condition outlasts its cause. Every change of the second can move keys to another arbiter.
-const LAGGING_LASTS: Duration = Duration::from_secs(1);
-const RECOVERING_LASTS: Duration = Duration::from_secs(5);
+const LAGGING_PERIOD: Duration = Duration::from_secs(1);
+const RECOVERY_PERIOD: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct StallDetector {
     /// `None` without peers.
-    last_turn: Option<Now>,
+    last_iteration: Option<Now>,
     /// The end of a long stall, until this node has caught up.
     resumed_at: Option<Duration>,
-    emptied_at: Duration,
-    phase: Phase,
+    drained_at: Duration,
+    phase: StallPhase,
     /// Peers may have written off this node's leases during the stall.
-    was_missed: bool,
+    may_be_suspected: bool,
     /// The next turn is due then, at the latest.
     check_at: Option<Duration>,
     has_new_probe: bool,
@@ -54,11 +54,11 @@ pub(crate) struct StallDetector {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Phase {
+enum StallPhase {
     #[default]
     Running,
     /// It reads the datagrams that arrived during a stall.
-    Reading { since: Duration },
+    Draining { since: Duration },
     /// It waits for a peer to send the counts that it has missed.
     CatchingUp,
     /// It waits for the counts that peers admit until they hear from it again.
@@ -76,7 +76,7 @@ pub(crate) struct GossipStatus {
 
 /// The consequences of a turn.
 #[derive(Debug, Default)]
-pub(crate) struct Reaction {
+pub(crate) struct StallActions {
     pub(crate) must_give_up_leases: bool,
     pub(crate) must_catch_up: bool,
     pub(crate) notice: Option<TimeNotice>,
@@ -84,50 +84,50 @@ pub(crate) struct Reaction {
 
 impl StallDetector {
     /// Records a turn of the gossip thread. After this node has given up its leases, requests wait for the `settling` time.
-    pub(crate) fn handle_turn(
+    pub(crate) fn handle_iteration(
         &mut self,
         status: GossipStatus,
         settling: impl Fn() -> Duration,
         time: Now,
-    ) -> Reaction {
-        let (mut reaction, now, last) = (Reaction::default(), time.monotonic, self.last_turn.replace(time));
+    ) -> StallActions {
+        let (mut reaction, now, last) = (StallActions::default(), time.monotonic, self.last_iteration.replace(time));
         // The monotonic clock stops while the machine is suspended.
         let gap = last.map_or(Duration::ZERO, |last| {
             now.saturating_sub(last.monotonic).max(time.wall.since(last.wall))
         });
-        if gap > STALL && !matches!(self.phase, Phase::Reading { .. }) {
-            (self.phase, self.emptied_at) = (Phase::Reading { since: now }, now);
+        if gap > STALL_THRESHOLD && !matches!(self.phase, StallPhase::Draining { .. }) {
+            (self.phase, self.drained_at) = (StallPhase::Draining { since: now }, now);
         }
         if gap > LONG_STALL && self.resumed_at.replace(now).is_none() {
             reaction.notice = Some(TimeNotice::StoodStill(gap));
         }
         // The socket may have been read before the stall.
-        let is_emptied = status.is_socket_empty && gap <= STALL;
-        if is_emptied || last.is_none() {
-            self.emptied_at = now;
-        } else if now > self.emptied_at + BACKLOG_MAX {
-            self.lag(now);
+        let is_drained = status.is_socket_empty && gap <= STALL_THRESHOLD;
+        if is_drained || last.is_none() {
+            self.drained_at = now;
+        } else if now > self.drained_at + BACKLOG_MAX {
+            self.mark_lagging(now);
         }
         self.count_pauses(gap, now);
-        let settle = || Phase::Settling {
+        let settle = || StallPhase::Settling {
             until: now + settling(),
         };
         match self.phase {
-            Phase::Reading { since } => {
+            StallPhase::Draining { since } => {
                 // A full socket drops probes.
-                self.was_missed |= !status.is_socket_empty || gap > LONG_STALL;
-                if is_emptied || now >= since + LONG_STALL && gap <= LONG_STALL {
-                    self.phase = Phase::Running;
-                    if std::mem::take(&mut self.was_missed) {
-                        (self.phase, self.recovering_until) = (settle(), now + RECOVERING_LASTS);
+                self.may_be_suspected |= !status.is_socket_empty || gap > LONG_STALL;
+                if is_drained || now >= since + LONG_STALL && gap <= LONG_STALL {
+                    self.phase = StallPhase::Running;
+                    if std::mem::take(&mut self.may_be_suspected) {
+                        (self.phase, self.recovering_until) = (settle(), now + RECOVERY_PERIOD);
                         reaction.must_give_up_leases = true;
                     }
                     if self.resumed_at.is_some() {
-                        (self.phase, reaction.must_catch_up) = (Phase::CatchingUp, true);
+                        (self.phase, reaction.must_catch_up) = (StallPhase::CatchingUp, true);
                     }
                 }
             }
-            Phase::CatchingUp => {
+            StallPhase::CatchingUp => {
                 let waited = now.saturating_sub(self.resumed_at.unwrap_or(now));
                 if status.is_caught_up || waited >= CATCH_UP_MAX {
                     let notice = if status.is_caught_up {
@@ -139,7 +139,7 @@ impl StallDetector {
                     reaction.notice = Some(notice(waited));
                 }
             }
-            Phase::Settling { until } if now >= until => self.phase = Phase::Running,
+            StallPhase::Settling { until } if now >= until => self.phase = StallPhase::Running,
             _ => {}
         }
         // After a long stall, membership can declare all peers dead until this node has read their heartbeats.
@@ -149,19 +149,19 @@ impl StallDetector {
         reaction
     }
 
-    fn lag(&mut self, now: Duration) {
-        (self.lagging_until, self.recovering_until) = (now + LAGGING_LASTS, now + RECOVERING_LASTS);
+    fn mark_lagging(&mut self, now: Duration) {
+        (self.lagging_until, self.recovering_until) = (now + LAGGING_PERIOD, now + RECOVERY_PERIOD);
     }
 
     /// Counts the `gap` before this turn if a timer was due in it, and sets the next timer.
     fn count_pauses(&mut self, gap: Duration, now: Duration) {
-        if now > self.paused_until + QUOTA_MAX + gap {
+        if now > self.paused_until + CPU_QUOTA_MAX + gap {
             self.pauses = 0;
         }
         if self.check_at.is_some() && gap >= PAUSE_MIN {
             (self.pauses, self.paused_until) = (self.pauses.saturating_add(1), now);
             if self.pauses >= THROTTLED_PAUSES {
-                self.lag(now);
+                self.mark_lagging(now);
             }
         }
         self.check_at.take_if(|at| *at <= now);
@@ -172,45 +172,45 @@ impl StallDetector {
 
     pub(crate) fn handle_probe(&mut self, now: Duration) {
         self.has_new_probe = true;
-        self.was_missed |= self.is_reading(now);
+        self.may_be_suspected |= self.is_draining(now);
     }
 
     /// Returns whether a stall has just ended, and its consequences are not known yet.
-    pub(crate) fn is_reading(&self, now: Duration) -> bool {
-        matches!(self.phase, Phase::Reading { .. })
-            || self.last_turn.is_some_and(|last| now > last.monotonic + STALL)
+    pub(crate) fn is_draining(&self, now: Duration) -> bool {
+        matches!(self.phase, StallPhase::Draining { .. })
+            || self.last_iteration.is_some_and(|last| now > last.monotonic + STALL_THRESHOLD)
     }
 
     /// Returns whether requests could use leases at the last turn.
     pub(crate) fn is_running(&self) -> bool {
-        self.phase == Phase::Running
+        self.phase == StallPhase::Running
     }
 
     /// Returns whether echoes may be waiting in the socket, so that the silence of a peer proves nothing.
     pub(crate) fn is_behind(&self, now: Duration) -> bool {
-        self.is_reading(now)
+        self.is_draining(now)
             || self
-                .last_turn
-                .is_some_and(|last| self.emptied_at < last.monotonic)
+                .last_iteration
+                .is_some_and(|last| self.drained_at < last.monotonic)
     }
 
-    pub(crate) fn condition(&self, now: Duration) -> Condition {
+    pub(crate) fn condition(&self, now: Duration) -> NodeCondition {
         if now < self.lagging_until {
-            Condition::Lagging
+            NodeCondition::Lagging
         } else if now < self.recovering_until {
-            Condition::Recovering
+            NodeCondition::Recovering
         } else {
-            Condition::Ready
+            NodeCondition::Ready
         }
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Duration> {
         let phase = match self.phase {
-            Phase::Running | Phase::CatchingUp => None,
-            Phase::Reading { .. } => Some(Duration::ZERO),
-            Phase::Settling { until } => Some(until),
+            StallPhase::Running | StallPhase::CatchingUp => None,
+            StallPhase::Draining { .. } => Some(Duration::ZERO),
+            StallPhase::Settling { until } => Some(until),
         };
-        let beat = self.last_turn.map(|last| last.monotonic + BEAT_INTERVAL);
+        let beat = self.last_iteration.map(|last| last.monotonic + BEAT_INTERVAL);
         [phase, beat, self.check_at].into_iter().flatten().min()
     }
 }
@@ -229,27 +229,27 @@ mod tests {
         is_caught_up: true,
     };
 
-    fn turn(detector: &mut StallDetector, status: GossipStatus, millis: u32) -> Reaction {
+    fn iterate(detector: &mut StallDetector, status: GossipStatus, millis: u32) -> StallActions {
         let now = Now {
             monotonic: millis * MS,
             wall: UnixMillis(millis.into()),
         };
-        detector.handle_turn(status, || 10 * MS, now)
+        detector.handle_iteration(status, || 10 * MS, now)
     }
 
     /// Returns a detector that has just read `probes` after a stall of `millis`, and its reaction.
-    fn after_stall(millis: u32, probes: u32) -> (StallDetector, Reaction) {
+    fn after_stall(millis: u32, probes: u32) -> (StallDetector, StallActions) {
         let mut detector = StallDetector::default();
-        turn(&mut detector, IDLE, 0);
+        iterate(&mut detector, IDLE, 0);
         (0..probes).for_each(|_| detector.handle_probe(millis * MS));
-        assert!(!turn(&mut detector, IDLE, millis).must_give_up_leases);
-        let reaction = turn(&mut detector, IDLE, millis + 1);
+        assert!(!iterate(&mut detector, IDLE, millis).must_give_up_leases);
+        let reaction = iterate(&mut detector, IDLE, millis + 1);
         (detector, reaction)
     }
 
     #[test]
     fn a_node_gives_up_its_leases_only_if_peers_can_have_written_them_off() {
-        assert!(STALL < peer_timeout(Duration::ZERO));
+        assert!(STALL_THRESHOLD < peer_timeout(Duration::ZERO));
         for (millis, probes, expected) in [(180, 9, false), (181, 1, true), (500, 0, false), (501, 0, true)] {
             let (detector, reaction) = after_stall(millis, probes);
             assert_eq!(
@@ -268,10 +268,10 @@ mod tests {
     fn after_a_stall_requests_wait_briefly_and_the_node_recovers_for_five_seconds() {
         let (mut detector, _) = after_stall(400, 6);
         assert_eq!(detector.poll_timeout(), Some(411 * MS));
-        turn(&mut detector, IDLE, 411);
+        iterate(&mut detector, IDLE, 411);
         assert!(detector.is_running());
         let conditions = [5_400, 5_401].map(|millis| detector.condition(millis * MS));
-        assert_eq!(conditions, [Condition::Recovering, Condition::Ready]);
+        assert_eq!(conditions, [NodeCondition::Recovering, NodeCondition::Ready]);
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
                     is_caught_up: *millis >= answered_at,
                     ..IDLE
                 };
-                notices.extend(turn(&mut detector, status, *millis).notice);
+                notices.extend(iterate(&mut detector, status, *millis).notice);
                 detector.is_running()
             });
             assert_eq!((found, notices), (Some(runs_at), vec![expected]));
@@ -298,12 +298,12 @@ mod tests {
     fn a_suspend_is_a_stall_unless_the_node_has_no_peers() {
         for has_peers in [true, false] {
             let (mut detector, status) = (StallDetector::default(), GossipStatus { has_peers, ..IDLE });
-            turn(&mut detector, status, 0);
+            iterate(&mut detector, status, 0);
             let now = Now {
                 monotonic: MS,
                 wall: UnixMillis(3_000),
             };
-            let notice = detector.handle_turn(status, || MS, now).notice;
+            let notice = detector.handle_iteration(status, || MS, now).notice;
             assert_eq!(notice, has_peers.then_some(TimeNotice::StoodStill(3_000 * MS)));
             assert_eq!(detector.is_running(), !has_peers);
         }
@@ -321,8 +321,8 @@ mod tests {
                     detector.handle_probe(now);
                     is_due = true;
                 }
-                assert!(!(is_due && turn(&mut detector, IDLE, *millis).must_give_up_leases));
-                detector.condition(now) == Condition::Lagging
+                assert!(!(is_due && iterate(&mut detector, IDLE, *millis).must_give_up_leases));
+                detector.condition(now) == NodeCondition::Lagging
             })
     }
 
@@ -354,12 +354,12 @@ mod tests {
             },
         );
         for (millis, condition) in [
-            (0, Condition::Ready),
-            (1, Condition::Ready),
-            (150, Condition::Ready),
-            (151, Condition::Lagging),
+            (0, NodeCondition::Ready),
+            (1, NodeCondition::Ready),
+            (150, NodeCondition::Ready),
+            (151, NodeCondition::Lagging),
         ] {
-            assert!(!turn(&mut detector, busy, millis).must_give_up_leases);
+            assert!(!iterate(&mut detector, busy, millis).must_give_up_leases);
             assert_eq!(detector.condition(millis * MS), condition);
         }
         assert!(detector.is_running() && detector.is_behind(151 * MS));

@@ -6,29 +6,29 @@ use std::time::Duration;
 use weir_rules::{Now, RowKey, SyncMode, UnixMillis, Window};
 
 use super::PoolKey;
-use super::holder::{Holding, Trigger};
+use super::holder::{PoolHolding, ReviewTrigger};
 use super::ledger::{PoolCluster, PoolLedger};
 use super::message::PoolReport;
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::OWN;
-use crate::lease::bucket::balance::SAVED_FROM;
+use crate::gossip::rows::origin::LOCAL;
+use crate::lease::bucket::balance::SAVE_THRESHOLD;
 use crate::lease::bucket::shape::BucketShapes;
 use crate::lease::peers::Context;
 use crate::lease::peers::arbiters::Arbiters;
 use crate::lease::peers::peer_set::{Peers, WRITE_OFF_AFTER};
 use crate::lease::slots::standby::Standby;
-use crate::lease::timed_table::Table;
+use crate::lease::timed_table::TimedTable;
 use crate::table::register::Registers;
 
 /// Nodes use no implicit lease for this long after a change of membership, while arbiters recall those that do not fit.
 const IMPLICIT_PAUSE: Duration = Duration::from_secs(1);
 /// All holders have reported to a new arbiter after this time: membership declares a crashed node dead in about 3 s.
-const SUCCESSION_LASTS: Duration = Duration::from_secs(5);
+const TAKEOVER_PERIOD: Duration = Duration::from_secs(5);
 
 /// Pools have no windows. Their messages carry this one, for which no node creates a row.
-const WINDOW: Window = Window {
+const DUMMY_WINDOW: Window = Window {
     start: UnixMillis(0),
     end: UnixMillis(1_000),
 };
@@ -36,8 +36,8 @@ const WINDOW: Window = Window {
 /// The leases of token buckets and concurrency limits of one node, as a holder and as an arbiter.
 #[derive(Default)]
 pub(crate) struct PoolLeases {
-    pub(crate) holdings: Table<PoolKey, Holding>,
-    pub(crate) ledgers: Table<PoolKey, PoolLedger>,
+    pub(crate) holdings: TimedTable<PoolKey, PoolHolding>,
+    pub(crate) ledgers: TimedTable<PoolKey, PoolLedger>,
     /// The limits that the registers and the ledgers have been converted to.
     pub(crate) shapes: BucketShapes,
     /// Ledgers that have changed since their last allocation.
@@ -48,7 +48,7 @@ pub(crate) struct PoolLeases {
     standbys: Arbiters,
     pub(crate) implicit_from: Duration,
     /// When keys may last have come from another ledger.
-    succeeded_at: Option<Duration>,
+    taken_over_at: Option<Duration>,
     /// A level has been saved that peers need before the next tick.
     pub(crate) has_urgent_level: bool,
     /// This node is shutting down, so every level is saved.
@@ -68,19 +68,19 @@ impl PoolLeases {
     }
 
     fn take_over(&mut self, now: Now) {
-        self.succeeded_at = Some(now.monotonic);
+        self.taken_over_at = Some(now.monotonic);
         self.ledgers.values_mut().for_each(PoolLedger::take_over);
     }
 
     /// The members, their conditions or the arbiters may have changed.
-    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>, has_other_arbiters: bool) {
+    pub(crate) fn review_all(&mut self, cx: &mut Context<'_>, arbiters_changed: bool) {
         let (nodes, standbys) = (cx.peers.nodes(), cx.peers.standbys());
-        let has_other_nodes = std::mem::replace(&mut self.nodes, nodes) != nodes;
-        let has_other_standbys = self.standbys != *standbys;
+        let nodes_changed = std::mem::replace(&mut self.nodes, nodes) != nodes;
+        let standbys_changed = self.standbys != *standbys;
         self.standbys.clone_from(standbys);
-        let is_succession = has_other_arbiters || has_other_nodes && nodes <= 2;
-        if is_succession {
-            let keeps = |pool: &PoolKey| nodes > 1 && cx.peers.arbiter(pool.key) == OWN;
+        let is_takeover = arbiters_changed || nodes_changed && nodes <= 2;
+        if is_takeover {
+            let keeps = |pool: &PoolKey| nodes > 1 && cx.peers.arbiter(pool.key) == LOCAL;
             for key in self.ledgers.keys().into_iter().filter(|key| !keeps(key)) {
                 if let Some(ledger) = self.ledgers.get_mut(&key) {
                     ledger.load(registers(cx.counters, key), cx.now.wall);
@@ -90,19 +90,19 @@ impl PoolLeases {
             self.ledgers.retain(keeps);
             self.take_over(cx.now);
         }
-        if has_other_nodes {
+        if nodes_changed {
             self.pause_implicit(cx.counters, cx.now);
         }
-        if is_succession || has_other_standbys {
+        if is_takeover || standbys_changed {
             for key in self.holdings.keys() {
-                self.review(cx, key, Trigger::Change);
+                self.review(cx, key, ReviewTrigger::Change);
             }
         }
-        self.unallocated.extend(self.ledgers.due(Duration::MAX));
+        self.unallocated.extend(self.ledgers.expired(Duration::MAX));
     }
 
     /// Drops all ledgers and unused leases after a stall.
-    pub(crate) fn give_up(&mut self, counters: &Counters, now: Now) {
+    pub(crate) fn drop_leases(&mut self, counters: &Counters, now: Now) {
         self.ledgers.retain(|_| false);
         self.take_over(now);
         self.pause_implicit(counters, now);
@@ -110,20 +110,20 @@ impl PoolLeases {
     }
 
     pub(crate) fn apply_bucket_changes(&mut self, cx: &mut Context<'_>) {
-        if let Some(shapes) = self.shapes.successor(cx.counters, cx.now.wall) {
-            let arbitrates = |key| cx.peers.arbiter(key) == OWN;
+        if let Some(shapes) = self.shapes.refreshed(cx.counters, cx.now.wall) {
+            let arbitrates = |key| cx.peers.arbiter(key) == LOCAL;
             shapes.convert_levels(&self.shapes, cx.counters, arbitrates, cx.now.wall);
             for key in self.ledgers.keys() {
-                if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.of(key))
+                if let Some((ledger, shape)) = self.ledgers.get_mut(&key).zip(shapes.get(key))
                     && ledger.shape != shape
                 {
                     ledger.resize(shape, registers(cx.counters, key), cx.now.wall);
                     self.unallocated.insert(key);
                 }
             }
-            if shapes.adds_to(&self.shapes) {
+            if shapes.has_new_ids(&self.shapes) {
                 // Its holders may have copied levels from another ID.
-                self.succeeded_at = Some(cx.now.monotonic);
+                self.taken_over_at = Some(cx.now.monotonic);
             }
             self.shapes = shapes;
         }
@@ -138,10 +138,10 @@ impl PoolLeases {
     }
 
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        for key in self.holdings.due(cx.now.monotonic) {
-            self.review(cx, key, Trigger::Timer);
+        for key in self.holdings.expired(cx.now.monotonic) {
+            self.review(cx, key, ReviewTrigger::Timer);
         }
-        self.unallocated.extend(self.ledgers.due(cx.now.monotonic));
+        self.unallocated.extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// Reports the remaining pools, and drops idle ledgers.
@@ -150,9 +150,9 @@ impl PoolLeases {
             .pools()
             .set_sharing(self.nodes, cx.now.monotonic >= self.implicit_from);
         for key in cx.counters.pools().take_unreported(true) {
-            self.review(cx, key, Trigger::Tick);
+            self.review(cx, key, ReviewTrigger::Tick);
         }
-        let cutoff = cx.now.monotonic.saturating_sub(SAVED_FROM + cx.peers.timeout());
+        let cutoff = cx.now.monotonic.saturating_sub(SAVE_THRESHOLD + cx.peers.timeout());
         while self.ledgers.pop_idle(cutoff).is_some() {}
     }
 
@@ -178,18 +178,18 @@ impl PoolLeases {
             None if !has_room || report.term == 0 => return,
             _ => {}
         }
-        let own_shape = self.shapes.of(key).filter(|_| report.shape.is_bucket());
+        let local_shape = self.shapes.get(key).filter(|_| report.shape.is_bucket());
         // The register of a bucket has every level that outlasts this time.
-        let lasts = if report.shape.is_bucket() {
-            SAVED_FROM + cx.peers.timeout()
+        let period = if report.shape.is_bucket() {
+            SAVE_THRESHOLD + cx.peers.timeout()
         } else {
-            SUCCESSION_LASTS
+            TAKEOVER_PERIOD
         };
         // The holders of a bucket that this node lacks have just copied its level from another ID.
-        let is_successor = self.succeeded_at.is_some_and(|at| cx.now.monotonic < at + lasts)
-            || cx.peers.arbiter(key.key) != OWN
-            || report.shape.is_bucket() && own_shape.is_none();
-        let (shape, registers) = (own_shape.unwrap_or(report.shape), registers(cx.counters, key));
+        let is_successor = self.taken_over_at.is_some_and(|at| cx.now.monotonic < at + period)
+            || cx.peers.arbiter(key.key) != LOCAL
+            || report.shape.is_bucket() && local_shape.is_none();
+        let (shape, registers) = (local_shape.unwrap_or(report.shape), registers(cx.counters, key));
         let ledger = self
             .ledgers
             .touch(key, cx.now.monotonic, || PoolLedger::new(shape, is_successor));
@@ -225,7 +225,7 @@ impl PoolLeases {
         let is_urgent = ledger.take_urgent_level(cx.peers.timeout(), cx.now.wall);
         ledger.save(
             registers,
-            SAVED_FROM * u32::from(!is_urgent && !self.is_leaving),
+            SAVE_THRESHOLD * u32::from(!is_urgent && !self.is_leaving),
             cx.now.wall,
         );
         self.has_urgent_level |= is_urgent;
@@ -237,7 +237,7 @@ impl PoolLeases {
 }
 
 pub(crate) fn registers(counters: &Counters, key: PoolKey) -> Registers<'_> {
-    Registers::of_pool(counters, key, SyncMode::Gossip)
+    Registers::for_pool(counters, key, SyncMode::Gossip)
 }
 
 pub(super) fn send(
@@ -246,6 +246,6 @@ pub(super) fn send(
     PoolKey { rule, key }: PoolKey,
     message: LeaseMessage,
 ) {
-    let window = WINDOW;
+    let window = DUMMY_WINDOW;
     peers.send(to, RowKey { rule, window, key }, message);
 }

@@ -3,18 +3,18 @@
 use super::PoolKey;
 use super::arbiter::{PoolLeases, registers, send};
 use super::message::{PoolGrant, PoolRecall, PoolReport};
-use super::state::{ANSWER_LASTS, Pool, Sharing};
+use super::state::{REPLY_TTL, Pool, Sharing};
 use crate::counters::Counters;
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::origin::OWN;
-use crate::lease::bucket::balance::Shape;
+use crate::gossip::rows::origin::LOCAL;
+use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::lease::peers::peer_set::Peers;
 
 /// A pool with an account.
-pub(crate) struct Holding {
+pub(crate) struct PoolHolding {
     arbiter: OriginIndex,
     /// Reports since the last grant.
     attempts: u32,
@@ -24,7 +24,7 @@ pub(crate) struct Holding {
 
 /// The reason for looking at a pool.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trigger {
+pub(crate) enum ReviewTrigger {
     Change,
     Tick,
     Timer,
@@ -34,20 +34,20 @@ impl PoolLeases {
     /// Reports the pools that requests wait for.
     pub(crate) fn handle_changes(&mut self, cx: &mut Context<'_>) {
         for key in cx.counters.pools().take_unreported(false) {
-            self.review(cx, key, Trigger::Change);
+            self.review(cx, key, ReviewTrigger::Change);
         }
     }
 
     /// Sends the reports that are due, and sets the timer of the next.
-    pub(crate) fn review(&mut self, cx: &mut Context<'_>, key: PoolKey, trigger: Trigger) {
-        let has_account = cx.counters.pools().with(key, None, |pool, sharing| {
+    pub(crate) fn review(&mut self, cx: &mut Context<'_>, key: PoolKey, trigger: ReviewTrigger) {
+        let has_account = cx.counters.pools().with_pool(key, None, |pool, sharing| {
             if sharing.is_shared() {
                 pool.load(registers(cx.counters, key), sharing, cx.now.wall);
             }
             // No request updates an idle pool when the client's limit ends, and the arbiter closes no account with a larger burst.
-            if trigger == Trigger::Timer
-                && !pool.awaits_answer()
-                && let Some(shape) = self.shapes.of(key)
+            if trigger == ReviewTrigger::Timer
+                && !pool.awaits_reply()
+                && let Some(shape) = self.shapes.get(key)
             {
                 pool.update(shape, cx.now.wall);
             }
@@ -68,14 +68,14 @@ impl PoolLeases {
         &mut self,
         peers: &mut Peers,
         counters: &Counters,
-        (key, shape): (PoolKey, Shape),
+        (key, shape): (PoolKey, PoolShape),
         slots: Option<u64>,
     ) {
         let Some(holding) = self.holdings.get_mut(&key) else {
             return;
         };
         let next = slots
-            .filter(|_| holding.arbiter == OWN)
+            .filter(|_| holding.arbiter == LOCAL)
             .and_then(|slots| Some((peers.standby(key.key)?, slots)));
         let last = std::mem::replace(&mut holding.standby, next);
         let withdrawn = last.filter(|(node, _)| next.is_none_or(|next| next.0 != *node));
@@ -85,7 +85,7 @@ impl PoolLeases {
             .chain(next.filter(|_| next != last))
         {
             let report = PoolReport {
-                shape: Shape::slots(shape.capacity),
+                shape: PoolShape::slots(shape.capacity),
                 serial: counters.pools().next_serial(),
                 used: slots.min(shape.capacity).cast_signed(),
                 ..PoolReport::default()
@@ -98,10 +98,10 @@ impl PoolLeases {
         &mut self,
         cx: &mut Context<'_>,
         (key, pool, sharing): (PoolKey, &mut Pool, Sharing),
-        trigger: Trigger,
+        trigger: ReviewTrigger,
     ) {
         let arbiter = cx.peers.arbiter(key.key);
-        let holding = self.holdings.get_or_insert(key, || Holding {
+        let holding = self.holdings.get_or_insert(key, || PoolHolding {
             arbiter,
             attempts: 0,
             standby: None,
@@ -110,15 +110,15 @@ impl PoolLeases {
             holding.attempts = 0;
             pool.restart();
         }
-        let is_due = trigger == Trigger::Timer || pool.needs_report(trigger == Trigger::Tick);
-        holding.attempts += u32::from(trigger == Trigger::Timer && pool.awaits_answer());
-        let may_close = trigger != Trigger::Change;
+        let must_report = trigger == ReviewTrigger::Timer || pool.needs_report(trigger == ReviewTrigger::Tick);
+        holding.attempts += u32::from(trigger == ReviewTrigger::Timer && pool.awaits_reply());
+        let may_close = trigger != ReviewTrigger::Change;
         let report =
-            is_due.then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
+            must_report.then(|| pool.report(cx.counters.pools().next_serial(), may_close, sharing, cx.now.wall));
         let retry = backoff(cx.peers.retry_interval(arbiter), holding.attempts);
         let timer = match () {
-            () if !pool.awaits_answer() => pool.close_after(),
-            () if pool.is_parked() => Some(retry.max(ANSWER_LASTS)),
+            () if !pool.awaits_reply() => pool.close_after(),
+            () if pool.can_back_off() => Some(retry.max(REPLY_TTL)),
             () => Some(retry),
         };
         self.holdings
@@ -130,14 +130,14 @@ impl PoolLeases {
 
     pub(crate) fn handle_grant(&mut self, cx: &mut Context<'_>, key: PoolKey, grant: &PoolGrant) {
         let apply = |pool: &mut Pool, sharing| {
-            pool.merge(registers(cx.counters, key), cx.now.wall);
+            pool.merge_level(registers(cx.counters, key), cx.now.wall);
             pool.handle_grant(grant, sharing, cx.now.wall)
         };
-        if cx.counters.pools().with(key, None, apply) == Some(true) {
+        if cx.counters.pools().with_pool(key, None, apply) == Some(true) {
             if let Some(holding) = self.holdings.get_mut(&key) {
                 holding.attempts = 0;
             }
-            self.review(cx, key, Trigger::Change);
+            self.review(cx, key, ReviewTrigger::Change);
         }
     }
 
@@ -150,13 +150,13 @@ impl PoolLeases {
     ) {
         let (pools, is_arbiter) = (cx.counters.pools(), from == cx.peers.arbiter(key.key));
         // A change of arbiters opens a new account, which must come first.
-        self.review(cx, key, Trigger::Change);
-        let answer = pools.with(key, Some((recall.shape, cx.now.wall)), |pool, sharing| {
+        self.review(cx, key, ReviewTrigger::Change);
+        let answer = pools.with_pool(key, Some((recall.shape, cx.now.wall)), |pool, sharing| {
             if sharing.is_shared() {
                 pool.handle_recall(is_arbiter.then_some(recall.round), sharing);
             }
             (!is_arbiter || !sharing.is_shared())
-                .then(|| pool.report_to_other(pools.next_serial(), recall.round, cx.now.wall))
+                .then(|| pool.report_to_non_arbiter(pools.next_serial(), recall.round, cx.now.wall))
         });
         // A full table has no pool for this key, so no request can use its lease.
         let empty = || PoolReport {
@@ -168,6 +168,6 @@ impl PoolLeases {
         if let Some(report) = answer.unwrap_or_else(|| Some(empty())) {
             send(cx.peers, from, key, LeaseMessage::PoolReport(report));
         }
-        self.review(cx, key, Trigger::Change);
+        self.review(cx, key, ReviewTrigger::Change);
     }
 }

@@ -7,7 +7,7 @@ use bincode::enc::Encoder;
 use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 
 /// The largest [`PoolReport::idle_millis`].
 pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
@@ -15,7 +15,7 @@ pub(crate) const IDLE_MILLIS_MAX: u64 = 1_000;
 /// The state of a pool on one node. The newest report replaces all earlier ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolReport {
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     /// Increases with every report and every request of the node.
     pub(crate) serial: u64,
     /// Identifies the account. Zero in a report to a node that is not the sender's arbiter: the answer to its recall, or
@@ -32,7 +32,7 @@ pub(crate) struct PoolReport {
     /// The highest [`PoolGrant::granted`] that it has received in this term.
     pub(crate) granted: u64,
     /// The cost of all waiting requests, and of the next: the first in the rule's queue, or else the cheapest.
-    pub(crate) wanted: u64,
+    pub(crate) demand: u64,
     pub(crate) next_cost: u64,
     /// The level as it knows it, including its own final costs.
     pub(crate) nanos_to_full: u64,
@@ -94,7 +94,7 @@ pub(crate) struct PoolGrant {
     pub(crate) nanos_to_full: u64,
     /// The slots in use on other nodes. For a bucket, the nanoseconds of refill that go to holds, and to the queues of other nodes
     /// before this one's is empty.
-    pub(crate) others: u64,
+    pub(crate) used_by_others: u64,
     /// Requests older than this serial number are denied if they cost more than `available`.
     pub(crate) denied_before: u64,
     pub(crate) available: u64,
@@ -107,6 +107,6 @@ pub(crate) struct PoolGrant {
 /// An arbiter's request to return all unused slots or tokens, and to report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Encode, Decode)]
 pub(crate) struct PoolRecall {
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     pub(crate) round: u64,
 }

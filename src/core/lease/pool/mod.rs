@@ -32,14 +32,14 @@ use weir_rules::{RuleId, SyncMode, UnixMillis};
 use super::bucket::shape::{Bucket, Buckets, client_shape};
 use crate::counters::Counters;
 use crate::table::register::Registers;
-use state::Urgency;
+use state::ReportUrgency;
 
 pub(crate) use self::key::PoolKey;
 pub(crate) use self::message::{PoolGrant, PoolRecall, PoolReport, Refunds};
 pub use self::permit::Permit;
-pub(crate) use self::permit::{Claim, PoolRef, Reading, Wait};
-pub(crate) use self::state::{Pool, Progress, Queue, Sharing};
-pub(crate) use super::bucket::balance::{SAVED_FROM, Shape};
+pub(crate) use self::permit::{PoolRequest, PoolRef, PoolStatus, WaitPolicy};
+pub(crate) use self::state::{Pool, RequestState, QueueLimit, Sharing};
+pub(crate) use super::bucket::balance::{SAVE_THRESHOLD, PoolShape};
 
 const SHARDS: usize = 64;
 /// A pool takes about four times the memory of a counter row.
@@ -53,22 +53,22 @@ const SWEPT_WHEN_FULL: usize = 32;
 /// The parameters of the pools of one limit.
 #[derive(Clone, Copy)]
 pub(crate) struct PoolLimit {
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
     /// The rule's family ID, if clients can have limits of their own.
-    pub(crate) client_limits: Option<RuleId>,
+    pub(crate) family: Option<RuleId>,
 }
 
 /// See the module.
 pub(crate) struct Pools {
     shards: Box<[Mutex<Shard>]>,
-    shard_max: usize,
+    shard_capacity: usize,
     /// The source of tickets and of the serial numbers of reports.
     serials: AtomicU64,
     nodes: AtomicU64,
     has_implicit: AtomicBool,
     urgent: SegQueue<PoolKey>,
-    lazy: SegQueue<PoolKey>,
+    next_tick: SegQueue<PoolKey>,
     levels_dropped: AtomicU64,
     buckets: ArcSwap<Buckets>,
     /// The IDs that buckets had before a change of their period. Only the operator adds to them.
@@ -77,19 +77,19 @@ pub(crate) struct Pools {
 
 #[derive(Default)]
 struct Shard {
-    pools: HashMap<PoolKey, Box<Entry>>,
+    pools: HashMap<PoolKey, Box<ShardEntry>>,
     /// Every key once, in the order of removal checks.
     order: VecDeque<PoolKey>,
 }
 
-struct Entry {
+struct ShardEntry {
     pool: Pool,
     /// Its limit was last in gossip mode.
     is_gossip: bool,
     /// The requests that refer to it.
-    claims: u32,
+    ref_count: u32,
     /// The most urgent list that it is in.
-    listed: Urgency,
+    queued_as: ReportUrgency,
 }
 
 impl Pools {
@@ -97,12 +97,12 @@ impl Pools {
     pub(crate) fn new(rows: u32) -> Self {
         Self {
             shards: (0..SHARDS).map(|_| Mutex::default()).collect(),
-            shard_max: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
+            shard_capacity: ((rows / ROWS_PER_POOL) as usize / SHARDS).max(POOLS_PER_SHARD_MIN),
             serials: AtomicU64::new(1),
             nodes: AtomicU64::new(0),
             has_implicit: AtomicBool::new(false),
             urgent: SegQueue::new(),
-            lazy: SegQueue::new(),
+            next_tick: SegQueue::new(),
             levels_dropped: AtomicU64::new(0),
             buckets: ArcSwap::default(),
             former_ids: Mutex::default(),
@@ -111,7 +111,7 @@ impl Pools {
 
     /// Returns the most pools that the table holds.
     pub(crate) fn capacity(&self) -> usize {
-        self.shard_max * SHARDS
+        self.shard_capacity * SHARDS
     }
 
     /// Returns how many levels of buckets that were not full had room neither here nor in a register.
@@ -119,7 +119,7 @@ impl Pools {
         self.levels_dropped.load(Relaxed)
     }
 
-    pub(crate) fn note_dropped_level(&self) {
+    pub(crate) fn record_dropped_level(&self) {
         self.levels_dropped.fetch_add(1, Relaxed);
     }
 
@@ -137,11 +137,11 @@ impl Pools {
         self.update_all(|_, entry| entry.pool.handle_membership(self.sharing(entry.is_gossip)));
     }
 
-    fn update_all(&self, mut update: impl FnMut(PoolKey, &mut Entry)) {
+    fn update_all(&self, mut update: impl FnMut(PoolKey, &mut ShardEntry)) {
         for shard in &self.shards {
             for (key, entry) in &mut lock(shard).pools {
                 update(*key, entry);
-                self.list(*key, entry);
+                self.queue_report(*key, entry);
             }
         }
     }
@@ -157,7 +157,7 @@ impl Pools {
             let Some(limit) = limit_of(key.rule) else {
                 return entry.pool.admit_all(now);
             };
-            let shape = client_shape(limit.shape, limit.client_limits, counters, key.key, now);
+            let shape = client_shape(limit.shape, limit.family, counters, key.key, now);
             let is_gossip = limit.mode == SyncMode::Gossip;
             if (entry.pool.shape(), entry.is_gossip) != (shape, is_gossip) {
                 entry.is_gossip = is_gossip;
@@ -167,7 +167,7 @@ impl Pools {
             }
             // The register has been converted to the rule's shape. A client's limit converts it only in the next turn of gossip.
             if !self.is_shared(is_gossip) && shape == limit.shape {
-                let registers = Registers::of_pool(counters, key, limit.mode);
+                let registers = Registers::for_pool(counters, key, limit.mode);
                 entry.pool.load(registers, Sharing::default(), now);
             }
         });
@@ -182,7 +182,7 @@ impl Pools {
     }
 
     /// Returns the buckets of the current rules, unless those are `known`.
-    pub(crate) fn buckets_after(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
+    pub(crate) fn buckets_if_changed(&self, known: &Arc<Buckets>) -> Option<Arc<Buckets>> {
         let buckets = self.buckets.load();
         (!Arc::ptr_eq(&buckets, known)).then(|| Arc::clone(&buckets))
     }
@@ -201,7 +201,7 @@ impl Pools {
                 entry.pool.resize(bucket.shape_of(counters, key.key, now));
                 entry
                     .pool
-                    .hand_over(Registers::of_pool(counters, key, bucket.mode), now);
+                    .export_level(Registers::for_pool(counters, key, bucket.mode), now);
             }
         });
     }
@@ -217,7 +217,7 @@ impl Pools {
 
     /// Returns the pools that the arbiter must hear of now, or by this tick, in key order.
     pub(crate) fn take_unreported(&self, is_tick: bool) -> Vec<PoolKey> {
-        let list = if is_tick { &self.lazy } else { &self.urgent };
+        let list = if is_tick { &self.next_tick } else { &self.urgent };
         let mut keys: Vec<_> = (0..list.len()).filter_map(|_| list.pop()).collect();
         keys.sort_unstable();
         keys.dedup();
@@ -225,10 +225,10 @@ impl Pools {
     }
 
     /// Calls `work` on a pool for the gossip thread. `new` creates a missing pool.
-    pub(crate) fn with<T>(
+    pub(crate) fn with_pool<T>(
         &self,
         key: PoolKey,
-        new: Option<(Shape, UnixMillis)>,
+        new: Option<(PoolShape, UnixMillis)>,
         work: impl FnOnce(&mut Pool, Sharing) -> T,
     ) -> Option<T> {
         let mut shard = self.shard(key);
@@ -237,10 +237,10 @@ impl Pools {
             None => shard.pools.get_mut(&key)?,
         };
         let result = work(&mut entry.pool, self.sharing(entry.is_gossip));
-        if entry.pool.unreported() < entry.listed {
-            entry.listed = Urgency::Never;
+        if entry.pool.report_urgency() < entry.queued_as {
+            entry.queued_as = ReportUrgency::Never;
         }
-        self.list(key, entry);
+        self.queue_report(key, entry);
         Some(result)
     }
 
@@ -248,7 +248,7 @@ impl Pools {
     pub(crate) fn for_each(&self, mut visit: impl FnMut(PoolKey, u64, usize)) {
         for shard in &self.shards {
             for (key, entry) in &lock(shard).pools {
-                visit(*key, entry.pool.held(), entry.pool.queued());
+                visit(*key, entry.pool.slots_used(), entry.pool.queued());
             }
         }
     }
@@ -266,12 +266,12 @@ impl Pools {
     }
 
     /// Lists a pool for the gossip thread if necessary. Returns whether that thread must be woken.
-    fn list(&self, key: PoolKey, entry: &mut Entry) -> bool {
-        let urgency = entry.pool.unreported();
-        let is_urgent = urgency == Urgency::Now;
-        if urgency > entry.listed {
-            entry.listed = urgency;
-            if is_urgent { &self.urgent } else { &self.lazy }.push(key);
+    fn queue_report(&self, key: PoolKey, entry: &mut ShardEntry) -> bool {
+        let urgency = entry.pool.report_urgency();
+        let is_urgent = urgency == ReportUrgency::Now;
+        if urgency > entry.queued_as {
+            entry.queued_as = urgency;
+            if is_urgent { &self.urgent } else { &self.next_tick }.push(key);
         }
         // A request that was dropped may have listed it, without waking that thread.
         is_urgent
@@ -282,15 +282,15 @@ impl Pools {
         &self,
         shard: &'s mut Shard,
         key: PoolKey,
-        shape: Shape,
+        shape: PoolShape,
         now: UnixMillis,
-    ) -> Option<&'s mut Entry> {
+    ) -> Option<&'s mut ShardEntry> {
         if !shard.pools.contains_key(&key) {
             for _ in 0..SWEPT_PER_INSERT {
                 shard.sweep(|pool| pool.is_idle(now));
             }
             for _ in 0..SWEPT_WHEN_FULL {
-                if shard.pools.len() < self.shard_max {
+                if shard.pools.len() < self.shard_capacity {
                     break;
                 }
                 // The arbiter polls the holders of slots, and the level of a bucket is in its register unless it is nearly full.
@@ -298,20 +298,20 @@ impl Pools {
                     && dropped.has_unsaved_level(now)
                     && !self.sharing(dropped.is_gossip).is_shared()
                 {
-                    self.note_dropped_level();
+                    self.record_dropped_level();
                 }
             }
-            if shard.pools.len() >= self.shard_max {
+            if shard.pools.len() >= self.shard_capacity {
                 return None;
             }
             shard.order.push_back(key);
         }
         let entry = shard.pools.entry(key).or_insert_with(|| {
-            Box::new(Entry {
+            Box::new(ShardEntry {
                 pool: Pool::new(shape),
                 is_gossip: true,
-                claims: 0,
-                listed: Urgency::Never,
+                ref_count: 0,
+                queued_as: ReportUrgency::Never,
             })
         });
         Some(entry)
@@ -322,21 +322,21 @@ impl Pools {
     }
 }
 
-impl Entry {
+impl ShardEntry {
     fn has_unsaved_level(&self, now: UnixMillis) -> bool {
         let full_at = self.pool.full_at();
-        now < full_at && full_at <= now.plus(SAVED_FROM)
+        now < full_at && full_at <= now.plus(SAVE_THRESHOLD)
     }
 }
 
 impl Shard {
     /// Removes and returns the next pool in order if no request refers to it and it `may_go`.
-    fn sweep(&mut self, may_go: impl Fn(&Pool) -> bool) -> Option<Box<Entry>> {
+    fn sweep(&mut self, is_evictable: impl Fn(&Pool) -> bool) -> Option<Box<ShardEntry>> {
         let key = self.order.pop_front()?;
         let is_removable = self
             .pools
             .get(&key)
-            .is_none_or(|entry| entry.claims == 0 && may_go(&entry.pool));
+            .is_none_or(|entry| entry.ref_count == 0 && is_evictable(&entry.pool));
         if is_removable {
             return self.pools.remove(&key);
         }

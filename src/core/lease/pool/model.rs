@@ -10,11 +10,11 @@ use stateright::{Model, Property};
 use weir_rules::{Now, UnixMillis};
 
 use super::ledger::{PoolCluster, PoolLedger};
-use super::state::{Pool, Queue, Sharing};
-use crate::bounded::model::{holds, violates};
+use super::state::{Pool, QueueLimit, Sharing};
+use crate::bounded::model::{assert_holds, assert_violates};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::cluster::Cluster;
 
 const WITHIN_CAPACITY: &str = "the slots in use or the tokens spent stay within the capacity";
@@ -23,21 +23,21 @@ const NOW: UnixMillis = UnixMillis(0);
 const REPORTS_MAX: u8 = 3;
 
 #[derive(Clone, Debug)]
-struct Pooling {
-    shape: Shape,
+struct PoolModel {
+    shape: PoolShape,
     nodes: usize,
     /// Requests per node.
     requests: u8,
     /// The costs of each node's requests, repeated as necessary.
     costs: &'static [u64],
     /// The requests wait in the rule's queue.
-    queue: Option<Queue>,
+    queue: Option<QueueLimit>,
     /// Node 0, the arbiter, stalls at any moment, and each other node turns to node 1 at its own time.
-    stalls: bool,
+    has_stall: bool,
     /// Breaks the rule that an arbiter reports its own slots to its standby.
     has_no_standby: bool,
     /// Holds become final at any time.
-    commits: bool,
+    has_commits: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,7 +48,7 @@ struct Node {
     serial: u64,
     /// The ticket and the cost of its last request that had to wait.
     waiting: Option<(u64, u64)>,
-    offered: u8,
+    requested: u8,
     reports: u8,
 }
 
@@ -61,7 +61,7 @@ struct State {
 
 #[derive(Clone, Debug, PartialEq)]
 enum Action {
-    Offer(usize),
+    Request(usize),
     Disconnect(usize),
     Release(usize),
     /// Makes all holds final.
@@ -76,8 +76,8 @@ fn index(node: usize) -> OriginIndex {
     OriginIndex(u16::try_from(node).unwrap())
 }
 
-fn bucket(capacity: u64) -> Shape {
-    Shape {
+fn bucket(capacity: u64) -> PoolShape {
+    PoolShape {
         capacity,
         rate: 1,
         period_millis: 1_000,
@@ -91,22 +91,22 @@ impl Node {
     }
 }
 
-impl Pooling {
-    fn new(shape: Shape, nodes: usize, requests: u8) -> Self {
+impl PoolModel {
+    fn new(shape: PoolShape, nodes: usize, requests: u8) -> Self {
         Self {
             shape,
             nodes,
             requests,
             costs: &[1],
             queue: None,
-            stalls: false,
+            has_stall: false,
             has_no_standby: false,
-            commits: false,
+            has_commits: false,
         }
     }
 
     fn with_stall(self) -> Self {
-        Self { stalls: true, ..self }
+        Self { has_stall: true, ..self }
     }
 
     fn sharing(&self) -> Sharing {
@@ -152,7 +152,7 @@ impl Pooling {
             LeaseMessage::PoolRecall(recall) if node.reports < REPORTS_MAX => {
                 node.pool.handle_recall(None, self.sharing());
                 let serial = node.next_serial();
-                let report = node.pool.report_to_other(serial, recall.round, NOW);
+                let report = node.pool.report_to_non_arbiter(serial, recall.round, NOW);
                 node.reports += 1;
                 state.network.insert((to, from, LeaseMessage::PoolReport(report)));
             }
@@ -161,7 +161,7 @@ impl Pooling {
     }
 }
 
-impl Model for Pooling {
+impl Model for PoolModel {
     type State = State;
     type Action = Action;
 
@@ -172,7 +172,7 @@ impl Model for Pooling {
             arbiter: 0,
             serial: 0,
             waiting: None,
-            offered: 0,
+            requested: 0,
             reports: 0,
         };
         vec![State {
@@ -186,10 +186,10 @@ impl Model for Pooling {
         let first_running = usize::from(state.is_stalled);
         for (me, node) in state.nodes.iter().enumerate().skip(first_running) {
             let offers = [
-                (node.offered < self.requests, Action::Offer(me)),
+                (node.requested < self.requests, Action::Request(me)),
                 (node.waiting.is_some(), Action::Disconnect(me)),
-                (node.pool.held() > 0, Action::Release(me)),
-                (self.commits && node.pool.holds() > 0, Action::Commit(me)),
+                (node.pool.slots_used() > 0, Action::Release(me)),
+                (self.has_commits && node.pool.holds() > 0, Action::Commit(me)),
                 (
                     node.pool.needs_report(true) && node.reports < REPORTS_MAX,
                     Action::Report(me),
@@ -204,16 +204,16 @@ impl Model for Pooling {
         }
         let deliverable = state.network.iter().filter(|(_, to, _)| *to >= first_running);
         actions.extend(deliverable.map(|(from, to, message)| Action::Deliver(*from, *to, *message)));
-        actions.extend((self.stalls && !state.is_stalled).then_some(Action::Stall));
+        actions.extend((self.has_stall && !state.is_stalled).then_some(Action::Stall));
     }
 
     fn next_state(&self, before: &State, action: Action) -> Option<State> {
         let (mut state, sharing) = (before.clone(), self.sharing());
         match action {
-            Action::Offer(me) => {
+            Action::Request(me) => {
                 let node = &mut state.nodes[me];
-                let cost = self.costs[usize::from(node.offered) % self.costs.len()];
-                node.offered += 1;
+                let cost = self.costs[usize::from(node.requested) % self.costs.len()];
+                node.requested += 1;
                 if !node.pool.try_take(cost, sharing, NOW) {
                     let request = (node.next_serial(), cost);
                     node.waiting = node
@@ -280,58 +280,58 @@ impl Model for Pooling {
 
 #[test]
 fn one_arbiter_never_leases_more_than_the_pool() {
-    for (name, shape) in [("slots", Shape::slots as fn(u64) -> Shape), ("tokens", bucket)] {
-        holds(
+    for (name, shape) in [("slots", PoolShape::slots as fn(u64) -> PoolShape), ("tokens", bucket)] {
+        assert_holds(
             &format!("{name} below the node count"),
-            &Pooling::new(shape(1), 2, 1),
+            &PoolModel::new(shape(1), 2, 1),
         );
-        holds(
+        assert_holds(
             &format!("{name} with implicit leases"),
-            &Pooling::new(shape(2), 2, 2),
+            &PoolModel::new(shape(2), 2, 2),
         );
-        holds(&format!("{name} on three nodes"), &Pooling::new(shape(3), 3, 2));
+        assert_holds(&format!("{name} on three nodes"), &PoolModel::new(shape(3), 3, 2));
     }
 }
 
 #[test]
 fn holds_and_final_costs_together_never_exceed_the_bucket() {
-    let model = Pooling {
-        commits: true,
-        ..Pooling::new(bucket(2), 2, 2)
+    let model = PoolModel {
+        has_commits: true,
+        ..PoolModel::new(bucket(2), 2, 2)
     };
-    holds("final costs", &model);
+    assert_holds("final costs", &model);
 }
 
 #[test]
 fn partial_grants_for_different_costs_never_exceed_the_bucket() {
-    let queue = Queue {
-        wait: Duration::from_secs(60),
+    let queue = QueueLimit {
+        wait_max: Duration::from_secs(60),
         requests_max: 3,
     };
     for (name, queue) in [("without a queue", None), ("with a queue", Some(queue))] {
-        let model = Pooling {
+        let model = PoolModel {
             costs: &[2, 1],
             queue,
-            ..Pooling::new(bucket(4), 2, 3)
+            ..PoolModel::new(bucket(4), 2, 3)
         };
-        holds(&format!("different costs {name}"), &model);
+        assert_holds(&format!("different costs {name}"), &model);
     }
 }
 
 #[test]
 fn the_slots_of_a_stalled_arbiter_stay_taken() {
-    holds("stall", &Pooling::new(Shape::slots(1), 2, 1).with_stall());
-    holds(
+    assert_holds("stall", &PoolModel::new(PoolShape::slots(1), 2, 1).with_stall());
+    assert_holds(
         "stall on three nodes",
-        &Pooling::new(Shape::slots(1), 3, 1).with_stall(),
+        &PoolModel::new(PoolShape::slots(1), 3, 1).with_stall(),
     );
 }
 
 #[test]
 fn the_limit_is_exceeded_if_an_arbiter_has_no_standby() {
-    let broken = Pooling {
+    let broken = PoolModel {
         has_no_standby: true,
-        ..Pooling::new(Shape::slots(1), 2, 1).with_stall()
+        ..PoolModel::new(PoolShape::slots(1), 2, 1).with_stall()
     };
-    violates("without a standby", WITHIN_CAPACITY, broken);
+    assert_violates("without a standby", WITHIN_CAPACITY, broken);
 }

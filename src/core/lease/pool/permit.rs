@@ -7,17 +7,17 @@ use std::task::Waker;
 use smallvec::SmallVec;
 use weir_rules::{SyncMode, UnixMillis};
 
-use super::state::{Pool, Progress, Queue, Sharing};
-use super::{Entry, PoolKey};
+use super::state::{Pool, RequestState, QueueLimit, Sharing};
+use super::{ShardEntry, PoolKey};
 use crate::counters::Counters;
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::table::register::Registers;
 
 /// Identifies a pool, with the parameters that create it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolRef {
     pub(crate) key: PoolKey,
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     pub(crate) mode: SyncMode,
     /// The tokens of an admitted request stay held until [`PoolRef::settle`].
     pub(crate) has_holds: bool,
@@ -25,34 +25,34 @@ pub(crate) struct PoolRef {
 
 /// The state of a pool as far as this node knows it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct PoolStatus {
     pub(crate) available: u64,
     /// When a bucket is full, and when it has tokens for the given cost.
     pub(crate) full_at: UnixMillis,
     pub(crate) fits_at: UnixMillis,
-    pub(crate) held: u64,
+    pub(crate) slots_used: u64,
     /// A bucket has tokens for that cost if its holds are refunded.
     pub(crate) fits_without_holds: bool,
 }
 
 /// How a request proceeds if this node has no slot or token for it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Wait {
+pub(crate) enum WaitPolicy {
     /// It is decided by the last word of the arbiter.
     Never,
     /// It waits for the arbiter's decision.
     ForArbiter,
-    InQueue(Queue),
+    InQueue(QueueLimit),
 }
 
 impl PoolRef {
-    pub(crate) fn read(self, counters: &Counters, cost: u64, now: UnixMillis) -> Reading {
+    pub(crate) fn status(self, counters: &Counters, cost: u64, now: UnixMillis) -> PoolStatus {
         let pools = counters.pools();
         let sharing = pools.sharing(self.mode == SyncMode::Gossip);
         let mut shard = pools.shard(self.key);
         let mut copy;
         let (pool, shape) = match shard.pools.get_mut(&self.key) {
-            Some(entry) if entry.pool.shape() == self.shape || entry.claims > 0 => {
+            Some(entry) if entry.pool.shape() == self.shape || entry.ref_count > 0 => {
                 let shape = entry.pool.shape();
                 (&mut entry.pool, shape)
             }
@@ -64,21 +64,21 @@ impl PoolRef {
         };
         pool.update(shape, now);
         pool.load(self.registers(counters), sharing, now);
-        reading(pool, cost, sharing, now)
+        pool_status(pool, cost, sharing, now)
     }
 
     /// Spends `cost` tokens of a bucket if that needs no wait. Returns its state afterward, and whether replication must be woken.
-    pub(crate) fn take(self, counters: &Counters, cost: u64, now: UnixMillis) -> Option<(Reading, bool)> {
-        let (reading, wakes) = self.update(counters, now, |entry, sharing| {
+    pub(crate) fn take(self, counters: &Counters, cost: u64, now: UnixMillis) -> Option<(PoolStatus, bool)> {
+        let (status, wakes) = self.update(counters, now, |entry, sharing| {
             let is_taken = entry.pool.try_take(cost, sharing, now);
             is_taken.then(|| {
                 if !self.has_holds {
                     entry.pool.settle(cost, cost, sharing);
                 }
-                reading(&entry.pool, cost, sharing, now)
+                pool_status(&entry.pool, cost, sharing, now)
             })
         })?;
-        Some((reading?, wakes))
+        Some((status?, wakes))
     }
 
     /// Returns all final costs to a bucket, so that its owner begins an epoch.
@@ -89,7 +89,7 @@ impl PoolRef {
         });
     }
 
-    /// Replaces the `held` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least until `now`.
+    /// Replaces the `slots_used` tokens of an admitted request by its `cost`. The bucket keeps its shape, and is refilled at least until `now`.
     /// Returns whether replication must be woken.
     pub(crate) fn settle(self, counters: &Counters, held: u64, cost: u64, now: UnixMillis) -> bool {
         if cost == held && !self.has_holds {
@@ -101,7 +101,7 @@ impl PoolRef {
             return false;
         };
         entry.pool.refill_until(now);
-        entry.pool.note_cost(now);
+        entry.pool.record_spend_time(now);
         let ((), wakes) = self.apply(counters, entry, now, |entry, sharing| match self.has_holds {
             true => entry.pool.settle(held, cost, sharing),
             false => entry
@@ -116,7 +116,7 @@ impl PoolRef {
         self,
         counters: &Counters,
         now: UnixMillis,
-        work: impl FnOnce(&mut Entry, Sharing) -> T,
+        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
     ) -> Option<(T, bool)> {
         let pools = counters.pools();
         let mut shard = pools.shard(self.key);
@@ -134,96 +134,96 @@ impl PoolRef {
     fn apply<T>(
         self,
         counters: &Counters,
-        entry: &mut Entry,
+        entry: &mut ShardEntry,
         now: UnixMillis,
-        work: impl FnOnce(&mut Entry, Sharing) -> T,
+        work: impl FnOnce(&mut ShardEntry, Sharing) -> T,
     ) -> (T, bool) {
         let mut sharing = counters.pools().sharing(entry.is_gossip);
         sharing.round_trip = counters.round_trip() * u32::from(sharing.is_shared());
         entry.pool.load(self.registers(counters), sharing, now);
         let result = work(entry, sharing);
         entry.pool.save(self.registers(counters), now);
-        (result, counters.pools().list(self.key, entry))
+        (result, counters.pools().queue_report(self.key, entry))
     }
 
     fn registers(self, counters: &Counters) -> Registers<'_> {
-        Registers::of_pool(counters, self.key, self.mode)
+        Registers::for_pool(counters, self.key, self.mode)
     }
 }
 
-fn reading(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> Reading {
-    Reading {
+fn pool_status(pool: &Pool, cost: u64, sharing: Sharing, now: UnixMillis) -> PoolStatus {
+    PoolStatus {
         available: pool.available(sharing).min(pool.shape().capacity),
         full_at: pool.full_at(),
         fits_at: now.plus(pool.retry_after(cost)),
-        held: pool.held(),
+        slots_used: pool.slots_used(),
         fits_without_holds: pool.fits_without_holds(cost),
     }
 }
 
 /// See the module.
-pub(crate) struct Claim {
+pub(crate) struct PoolRequest {
     counters: Arc<Counters>,
     pool: PoolRef,
     ticket: u64,
     cost: u64,
-    progress: Progress,
+    state: RequestState,
     /// The state of the pool when the request was granted or denied.
-    reading: Reading,
+    status: PoolStatus,
     /// The time of the last update.
-    at: UnixMillis,
+    updated_at: UnixMillis,
     wakes_replication: bool,
 }
 
-impl Claim {
+impl PoolRequest {
     /// Asks `pool` for `cost`. Returns `None` if the table of pools is full.
     pub(crate) fn new(
         counters: &Arc<Counters>,
         pool: PoolRef,
         cost: u64,
-        wait: Wait,
+        wait: WaitPolicy,
         now: UnixMillis,
     ) -> Option<Self> {
-        let ((ticket, progress, reading), wakes_replication) =
+        let ((ticket, state, status), wakes_replication) =
             pool.update(counters, now, |entry, sharing| {
-                entry.claims += 1;
+                entry.ref_count += 1;
                 let (pool, mut ticket) = (&mut entry.pool, 0);
                 let mut enqueue = |pool: &mut Pool, queue| {
                     ticket = counters.pools().next_serial();
                     pool.enqueue((ticket, cost), queue, sharing, now)
                 };
-                let progress = match wait {
-                    _ if pool.try_take(cost, sharing, now) => Progress::Granted,
-                    Wait::Never if pool.take_unleased(cost, sharing, now) => Progress::Granted,
-                    Wait::ForArbiter if enqueue(pool, None) => Progress::Waiting(None),
-                    Wait::InQueue(queue) if enqueue(pool, Some(queue)) => Progress::Waiting(None),
-                    _ => Progress::Denied,
+                let state = match wait {
+                    _ if pool.try_take(cost, sharing, now) => RequestState::Granted,
+                    WaitPolicy::Never if pool.take_unleased(cost, sharing, now) => RequestState::Granted,
+                    WaitPolicy::ForArbiter if enqueue(pool, None) => RequestState::Waiting(None),
+                    WaitPolicy::InQueue(queue) if enqueue(pool, Some(queue)) => RequestState::Waiting(None),
+                    _ => RequestState::Denied,
                 };
-                (ticket, progress, reading(pool, cost, sharing, now))
+                (ticket, state, pool_status(pool, cost, sharing, now))
             })?;
         Some(Self {
             counters: Arc::clone(counters),
             pool,
             ticket,
             cost,
-            progress,
-            reading,
-            at: now,
+            state,
+            status,
+            updated_at: now,
             wakes_replication,
         })
     }
 
-    pub(crate) fn poll(&mut self, waker: &Waker, now: UnixMillis) -> Progress {
+    pub(crate) fn poll(&mut self, waker: &Waker, now: UnixMillis) -> RequestState {
         let ticket = self.ticket;
         self.advance(now, |pool, sharing| pool.poll(ticket, waker, sharing, now))
     }
 
     /// Ends its time in the rule's queue. The next answer of the arbiter decides it.
-    pub(crate) fn unqueue(&mut self, now: UnixMillis) {
+    pub(crate) fn leave_queue(&mut self, now: UnixMillis) {
         let ticket = self.ticket;
         self.advance(now, |pool, sharing| {
-            pool.unqueue(ticket, sharing);
-            Progress::Waiting(None)
+            pool.leave_queue(ticket, sharing);
+            RequestState::Waiting(None)
         });
     }
 
@@ -233,34 +233,34 @@ impl Claim {
         self.advance(now, |pool, sharing| {
             let may_take = !is_overdue || pool.uncharged() == 0;
             if pool.cancel(ticket, sharing) || may_take && pool.take_unleased(cost, sharing, now) {
-                Progress::Granted
+                RequestState::Granted
             } else {
-                Progress::Denied
+                RequestState::Denied
             }
         });
     }
 
-    fn advance(&mut self, now: UnixMillis, step: impl FnOnce(&mut Pool, Sharing) -> Progress) -> Progress {
-        if let Progress::Waiting(_) = self.progress {
+    fn advance(&mut self, now: UnixMillis, step: impl FnOnce(&mut Pool, Sharing) -> RequestState) -> RequestState {
+        if let RequestState::Waiting(_) = self.state {
             let cost = self.cost;
-            let advanced = self.resume(now, |entry, sharing| {
+            let advanced = self.with_pool(now, |entry, sharing| {
                 (
                     step(&mut entry.pool, sharing),
-                    reading(&entry.pool, cost, sharing, now),
+                    pool_status(&entry.pool, cost, sharing, now),
                 )
             });
-            (self.progress, self.reading) = advanced.unwrap_or((Progress::Denied, self.reading));
+            (self.state, self.status) = advanced.unwrap_or((RequestState::Denied, self.status));
         }
-        self.progress
+        self.state
     }
 
     /// Calls `work` on the pool, under the parameters of its newest request.
-    fn resume<T>(&mut self, now: UnixMillis, work: impl FnOnce(&mut Entry, Sharing) -> T) -> Option<T> {
+    fn with_pool<T>(&mut self, now: UnixMillis, work: impl FnOnce(&mut ShardEntry, Sharing) -> T) -> Option<T> {
         let pools = self.counters.pools();
         let mut shard = pools.shard(self.pool.key);
         let entry = shard.pools.get_mut(&self.pool.key)?;
-        if now > self.at {
-            self.at = now;
+        if now > self.updated_at {
+            self.updated_at = now;
             entry.pool.update(entry.pool.shape(), now);
         }
         let (result, wakes) = self.pool.apply(&self.counters, entry, now, work);
@@ -268,8 +268,8 @@ impl Claim {
         Some(result)
     }
 
-    pub(crate) fn reading(&self) -> Reading {
-        self.reading
+    pub(crate) fn status(&self) -> PoolStatus {
+        self.status
     }
 
     /// Returns whether replication must be woken, and resets that.
@@ -278,15 +278,15 @@ impl Claim {
     }
 
     /// Leaves the pool. Granted tokens stay spent or held if the request `is_admitted`. Returns whether replication must be woken.
-    fn end(&mut self, is_admitted: bool) -> bool {
-        let (ticket, cost, progress) = (self.ticket, std::mem::take(&mut self.cost), self.progress);
+    fn finish(&mut self, is_admitted: bool) -> bool {
+        let (ticket, cost, state) = (self.ticket, std::mem::take(&mut self.cost), self.state);
         if cost > 0 {
             let (keeps, has_holds) = (is_admitted && self.pool.shape.is_bucket(), self.pool.has_holds);
-            self.resume(self.at, |entry, sharing| {
-                entry.claims -= 1;
-                let is_granted = match progress {
-                    Progress::Waiting(_) => entry.pool.cancel(ticket, sharing),
-                    decided => decided == Progress::Granted,
+            self.with_pool(self.updated_at, |entry, sharing| {
+                entry.ref_count -= 1;
+                let is_granted = match state {
+                    RequestState::Waiting(_) => entry.pool.cancel(ticket, sharing),
+                    decided => decided == RequestState::Granted,
                 };
                 if is_granted && !keeps {
                     entry.pool.give_back(cost, sharing);
@@ -299,24 +299,24 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for PoolRequest {
     fn drop(&mut self) {
-        self.end(false);
+        self.finish(false);
     }
 }
 
-impl fmt::Debug for Claim {
+impl fmt::Debug for PoolRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Claim")
             .field("pool", &self.pool)
-            .field("progress", &self.progress)
+            .field("progress", &self.state)
             .finish_non_exhaustive()
     }
 }
 
 /// The concurrency slots of an admitted request. Keep it until the exchange has ended: dropping it releases them.
 #[derive(Debug, Default)]
-pub struct Permit(SmallVec<[Box<Claim>; 1]>);
+pub struct Permit(SmallVec<[Box<PoolRequest>; 1]>);
 
 impl Permit {
     /// Returns whether it holds no slot.
@@ -335,19 +335,19 @@ impl Permit {
     pub fn release(&mut self) -> bool {
         self.0
             .drain(..)
-            .fold(false, |wakes, mut claim| claim.end(false) | wakes)
+            .fold(false, |wakes, mut request| request.finish(false) | wakes)
     }
 
-    pub(crate) fn push(&mut self, claim: Claim) {
-        self.0.push(Box::new(claim));
+    pub(crate) fn push(&mut self, request: PoolRequest) {
+        self.0.push(Box::new(request));
     }
 
     /// The request is admitted: its tokens are spent, and only slots remain.
     pub(crate) fn commit(&mut self) {
-        self.0.retain(|claim| {
-            let is_bucket = claim.pool.shape.is_bucket();
+        self.0.retain(|request| {
+            let is_bucket = request.pool.shape.is_bucket();
             if is_bucket {
-                claim.end(true);
+                request.finish(true);
             }
             !is_bucket
         });

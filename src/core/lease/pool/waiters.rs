@@ -83,13 +83,13 @@ impl Waiters {
     }
 
     /// Returns whether a waiting request may have another cost.
-    pub(crate) fn differs_from(&self, cost: u64) -> bool {
+    pub(crate) fn has_other_cost(&self, cost: u64) -> bool {
         let last = self.waiting.back();
         last.is_some_and(|last| self.has_mixed_costs || last.cost != cost)
     }
 
     pub(crate) fn push(&mut self, waiter: Waiter) {
-        self.has_mixed_costs = self.differs_from(waiter.cost);
+        self.has_mixed_costs = self.has_other_cost(waiter.cost);
         self.cost += waiter.cost;
         self.queued += usize::from(waiter.is_queued);
         self.waiting.push_back(waiter);

@@ -7,9 +7,9 @@ use crate::lease::pool::{PoolKey, PoolReport};
 
 /// The slots beyond the implicit lease that peers have reported to this node as their standby.
 #[derive(Default)]
-pub(crate) struct Standby(BTreeMap<(PoolKey, OriginIndex), Received>);
+pub(crate) struct Standby(BTreeMap<(PoolKey, OriginIndex), ReportedSlots>);
 
-struct Received {
+struct ReportedSlots {
     serial: u64,
     slots: u64,
 }
@@ -37,7 +37,7 @@ impl Standby {
             if self.0.len() >= keys_max {
                 self.0.pop_first();
             }
-            self.0.insert((key, node), Received { serial, slots });
+            self.0.insert((key, node), ReportedSlots { serial, slots });
         }
     }
 

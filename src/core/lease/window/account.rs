@@ -4,14 +4,14 @@
 //! So the newest report and the arbiter's own grants for its term are an upper bound of the lease, whatever was lost,
 //! duplicated or reordered.
 
-use crate::decide::Demand;
-use crate::gossip::codec::{COUNT_MAX, LeaseGrant, Report, Verdict};
+use crate::decide::LeaseDemand;
+use crate::gossip::codec::{COUNT_MAX, LeaseGrant, LeaseReport, GrantStatus};
 
 /// The source of serial numbers and terms. One per node, so a row can forget its account and start another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Serials(u64);
+pub(crate) struct SerialCounter(u64);
 
-impl Serials {
+impl SerialCounter {
     fn next(&mut self) -> u64 {
         self.0 += 1;
         self.0
@@ -20,13 +20,13 @@ impl Serials {
 
 /// The use of a row on this node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Usage {
+pub(crate) struct LeaseUsage {
     pub(crate) room: u64,
     pub(crate) count: u64,
-    pub(crate) demand: Demand,
+    pub(crate) demand: LeaseDemand,
 }
 
-impl Usage {
+impl LeaseUsage {
     pub(crate) fn covered(&self) -> u64 {
         (self.count + self.demand.covered).min(COUNT_MAX)
     }
@@ -47,7 +47,7 @@ pub(crate) struct Account {
 
 impl Account {
     /// Opens an account for the current `lease`.
-    pub(crate) fn open(lease: u64, serials: &mut Serials) -> Self {
+    pub(crate) fn open(lease: u64, serials: &mut SerialCounter) -> Self {
         Self {
             term: serials.next(),
             lease,
@@ -64,7 +64,7 @@ impl Account {
     }
 
     /// Returns whether requests wait for hits that the arbiter has not been asked for.
-    pub(crate) fn needs_request(&self, usage: &Usage) -> bool {
+    pub(crate) fn needs_request(&self, usage: &LeaseUsage) -> bool {
         usage.demand.uncovered > 0 && self.request.is_none_or(|(_, wanted)| wanted < usage.wanted())
     }
 
@@ -74,9 +74,9 @@ impl Account {
     }
 
     /// Gives back the hits beyond `kept`. The caller must apply the lower lease before it reads the count for its next report.
-    pub(crate) fn release(&mut self, kept: u64, serials: &mut Serials) {
-        if kept < self.lease {
-            *self = Self::open(kept, serials);
+    pub(crate) fn release(&mut self, ceiling: u64, serials: &mut SerialCounter) {
+        if ceiling < self.lease {
+            *self = Self::open(ceiling, serials);
         }
     }
 
@@ -86,21 +86,21 @@ impl Account {
             return false;
         }
         self.lease = self.lease.max(grant.lease);
-        if matches!(grant.verdict, Verdict::Complete | Verdict::Exhausted { .. }) {
+        if matches!(grant.status, GrantStatus::Complete | GrantStatus::Exhausted { .. }) {
             self.request.take_if(|(serial, _)| *serial <= grant.serial);
         }
         true
     }
 
     /// Returns the next report. If it `is_request`, the account expects an answer.
-    pub(crate) fn report(&mut self, usage: &Usage, is_request: bool, serials: &mut Serials) -> Report {
+    pub(crate) fn report(&mut self, usage: &LeaseUsage, is_request: bool, serials: &mut SerialCounter) -> LeaseReport {
         // Requests that were decided without a lease may have passed it.
         self.lease = self.lease.max(usage.covered());
         let serial = serials.next();
         if is_request {
             self.request = Some((serial, usage.wanted()));
         }
-        Report {
+        LeaseReport {
             serial,
             term: self.term,
             room: usage.room,

@@ -6,10 +6,10 @@ use weir_rules::{Now, RowKey};
 
 use super::WindowLeases;
 use super::ledger::Ledger;
-use crate::gossip::codec::{LeaseMessage, Report};
+use crate::gossip::codec::{LeaseMessage, LeaseReport};
 use crate::gossip::log::version_log::OriginIndex;
-use crate::gossip::rows::context::Known;
-use crate::gossip::rows::origin::{INHERITED, OWN};
+use crate::gossip::rows::context::KnownState;
+use crate::gossip::rows::origin::{INHERITED, LOCAL};
 use crate::gossip::rows::row::RowState;
 use crate::lease::peers::Context;
 use crate::lease::peers::peer_set::Peers;
@@ -25,7 +25,7 @@ impl WindowLeases {
         cx: &mut Context<'_>,
         from: OriginIndex,
         key: RowKey,
-        report: Report,
+        report: LeaseReport,
     ) {
         // As many ledgers as rows: beyond that the requests time out, and their node reports it.
         let has_room = self.ledgers.len() < LEDGERS_MAX.max(cx.counters.capacity() as usize);
@@ -33,28 +33,28 @@ impl WindowLeases {
         if is_wanted && !cx.peers.has_declined(key.key) {
             let ledger = self.ledgers.touch(key, cx.now.monotonic, Ledger::default);
             ledger.handle_report(from, report, cx.peers.timeout(), cx.now.monotonic);
-            self.unallocated.insert(key);
+            self.changed_ledgers.insert(key);
         }
     }
 
     /// Allocates the ledgers that have changed.
-    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, known: Known<'_>, now: Now) {
-        while let Some(key) = self.unallocated.pop_first() {
+    pub(crate) fn allocate_changed(&mut self, peers: &mut Peers, known: KnownState<'_>, now: Now) {
+        while let Some(key) = self.changed_ledgers.pop_first() {
             self.allocate(peers, known, key, now);
         }
     }
 
-    fn allocate(&mut self, peers: &mut Peers, known: Known<'_>, key: RowKey, now: Now) {
+    fn allocate(&mut self, peers: &mut Peers, known: KnownState<'_>, key: RowKey, now: Now) {
         let Some(ledger) = self.ledgers.get_mut(&key) else {
             return;
         };
         if let Some(row) = known.counters.find(&key) {
-            ledger.merge_count(OWN, known.counters.view(row).map_or(0, |view| view.own));
+            ledger.merge_count(LOCAL, known.counters.view(row).map_or(0, |view| view.own));
             for peer in known.rows.get(row).map_or(&[][..], RowState::peers) {
                 ledger.merge_count(peer.origin(), peer.count());
             }
         }
-        ledger.merge_count(INHERITED, known.inherited(&key));
+        ledger.merge_count(INHERITED, known.inherited_hits(&key));
         let cluster = peers.cluster();
         let mut grants = Vec::new();
         ledger.allocate(cluster, now.monotonic, &mut grants);

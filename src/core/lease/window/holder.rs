@@ -3,19 +3,19 @@
 use weir_rules::RowKey;
 
 use super::WindowLeases;
-use super::account::{Account, Usage};
+use super::account::{Account, LeaseUsage};
 use super::size::{self, Lease};
 use crate::counters::Counters;
 use crate::counters::lease_state::LeasedRow;
-use crate::decide::Demand;
-use crate::gossip::codec::{LeaseGrant, LeaseMessage, Verdict};
+use crate::decide::LeaseDemand;
+use crate::gossip::codec::{LeaseGrant, LeaseMessage, GrantStatus};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::Context;
 use crate::lease::peers::link::backoff;
 use crate::table::{RowRef, RowView};
 
 /// An account, and the state of its request.
-pub(crate) struct Holding {
+pub(crate) struct HeldLease {
     account: Account,
     arbiter: OriginIndex,
     /// Retransmissions since the last answer.
@@ -24,14 +24,14 @@ pub(crate) struct Holding {
 
 /// The reason for looking at a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trigger {
+pub(crate) enum ReviewCause {
     /// Its waiting requests, its lease or its arbiter have changed.
     Demand,
     /// It has counted hits.
     Hits,
     /// Its timer has expired.
     Retry,
-    /// An arbiter has sent [`Verdict::Recall`].
+    /// An arbiter has sent [`GrantStatus::Recall`].
     Recall {
         from: OriginIndex,
         keep: u64,
@@ -40,38 +40,38 @@ pub(crate) enum Trigger {
 }
 
 /// Returns the lease of `reading`, lowered to the bound that an arbiter without a ledger derives from the count.
-fn ceiling_without_ledger(counters: &Counters, reading: &LeasedRow) -> u64 {
-    let most = size::upper_bound(reading.view.own, reading.room, counters.lead().of());
-    reading.lease.ceiling.min(most)
+fn ceiling_without_ledger(counters: &Counters, leased: &LeasedRow) -> u64 {
+    let most = size::upper_bound(leased.view.own, leased.room, counters.lead().nodes());
+    leased.lease.ceiling.min(most)
 }
 
-fn usage_of(counters: &Counters, row: RowRef, reading: &LeasedRow) -> Usage {
-    Usage {
-        room: reading.room,
-        count: reading.view.own,
-        demand: counters.waiting().demand(row, reading.unused()),
+fn usage_of(counters: &Counters, row: RowRef, leased: &LeasedRow) -> LeaseUsage {
+    LeaseUsage {
+        room: leased.room,
+        count: leased.view.own,
+        demand: counters.waiting().demand(row, leased.unused()),
     }
 }
 
 impl WindowLeases {
     /// `row`, which is not bounded, has counted hits here or on a peer.
-    pub(crate) fn handle_count(&mut self, cx: &mut Context<'_>, row: RowRef, view: &RowView, is_own: bool) {
+    pub(crate) fn handle_count(&mut self, cx: &mut Context<'_>, row: RowRef, view: &RowView, is_local: bool) {
         if !cx.counters.is_leased(view.key.rule) {
             return;
         }
         if self.ledgers.has_timers() && self.ledgers.timer(&view.key).is_some() {
-            self.unallocated.insert(view.key);
+            self.changed_ledgers.insert(view.key);
         }
-        let may_be_low = is_own && view.own > 1 && !cx.counters.lead().is_free();
+        let may_be_low = is_local && view.own > 1 && !cx.counters.lead().is_free();
         if may_be_low || self.holdings.has_timers() && self.holdings.timer(&row).is_some() {
-            let trigger = if is_own { Trigger::Hits } else { Trigger::Demand };
-            self.review(cx, row, trigger);
+            let trigger = if is_local { ReviewCause::Hits } else { ReviewCause::Demand };
+            self.review_lease(cx, row, trigger);
         }
     }
 
     /// Requests wait for a lease of `row`.
     pub(crate) fn handle_demand(&mut self, cx: &mut Context<'_>, row: RowRef) {
-        self.review(cx, row, Trigger::Demand);
+        self.review_lease(cx, row, ReviewCause::Demand);
     }
 
     /// Gives up all explicit leases, and the grants in transit.
@@ -93,20 +93,20 @@ impl WindowLeases {
         grant: LeaseGrant,
     ) {
         let row = cx.counters.find(&key);
-        let Some((row, reading)) = row.and_then(|row| Some((row, cx.counters.leased_row(row, cx.now.wall)?)))
+        let Some((row, leased)) = row.and_then(|row| Some((row, cx.counters.leased_row(row, cx.now.wall)?)))
         else {
-            if let Verdict::Recall { .. } = grant.verdict {
+            if let GrantStatus::Recall { .. } = grant.status {
                 // The rule is unknown here or in another mode, so no request uses a lease.
                 let count = row
                     .and_then(|row| cx.counters.view(row))
                     .map_or(0, |view| view.own);
-                let usage = Usage {
+                let usage = LeaseUsage {
                     room: 0,
                     count,
-                    demand: Demand::default(),
+                    demand: LeaseDemand::default(),
                 };
                 let report = Account::open(count, &mut self.serials).report(&usage, false, &mut self.serials);
-                cx.peers.send(from, key, LeaseMessage::Report(report));
+                cx.peers.send(from, key, LeaseMessage::LeaseReport(report));
             }
             return;
         };
@@ -121,45 +121,45 @@ impl WindowLeases {
             cx.counters.set_lease(row, lease);
             let own = cx.counters.view(row).map_or(0, |view| view.own);
             let unused = lease.ceiling.saturating_sub(own);
-            if let Verdict::Exhausted { most } = grant.verdict {
+            if let GrantStatus::Exhausted { most } = grant.status {
                 cx.counters.waiting().remain(row, most.saturating_sub(own));
             }
-            if lease.ceiling > reading.lease.ceiling {
+            if lease.ceiling > leased.lease.ceiling {
                 cx.counters.waiting().rights_came(row, unused);
             }
         }
-        let trigger = match grant.verdict {
-            Verdict::Recall { keep, preempts } => Trigger::Recall { from, keep, preempts },
-            _ => Trigger::Demand,
+        let trigger = match grant.status {
+            GrantStatus::Recall { keep, preempts } => ReviewCause::Recall { from, keep, preempts },
+            _ => ReviewCause::Demand,
         };
-        self.review(cx, row, trigger);
+        self.review_lease(cx, row, trigger);
     }
 
     /// Denies the waiting requests that the limit has no room for, and reports to the arbiter if necessary.
-    pub(crate) fn review(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: Trigger) {
-        let nodes = cx.counters.lead().of();
-        let is_recall = matches!(trigger, Trigger::Recall { .. });
-        let reading = cx
+    pub(crate) fn review_lease(&mut self, cx: &mut Context<'_>, row: RowRef, trigger: ReviewCause) {
+        let nodes = cx.counters.lead().nodes();
+        let is_recall = matches!(trigger, ReviewCause::Recall { .. });
+        let leased = cx
             .counters
             .leased_row(row, cx.now.wall)
             .filter(|_| is_recall || !cx.counters.lead().is_free());
-        let Some(reading) = reading else {
+        let Some(leased) = leased else {
             // The row is gone, or leases no longer apply to it: the requests decide again.
             self.holdings.set_timer(row, None);
             return cx.counters.waiting().rights_came(row, u64::MAX);
         };
-        cx.counters.waiting().remain(row, reading.left());
-        let usage = usage_of(cx.counters, row, &reading);
-        let is_low = size::is_low(
+        cx.counters.waiting().remain(row, leased.remaining());
+        let usage = usage_of(cx.counters, row, &leased);
+        let is_low = size::needs_renewal(
             usage.count,
-            reading.lease.ceiling,
-            reading.total(),
-            reading.room,
+            leased.lease.ceiling,
+            leased.total(),
+            leased.room,
             nodes,
         );
         let has_waiters = usage.demand.covered + usage.demand.uncovered > 0;
-        if !(has_waiters || is_recall || is_low && trigger == Trigger::Hits) {
-            if trigger == Trigger::Retry
+        if !(has_waiters || is_recall || is_low && trigger == ReviewCause::Hits) {
+            if trigger == ReviewCause::Retry
                 && let Some(holding) = self.holdings.get_mut(&row)
             {
                 // An unanswered renewal is repeated with the next hit.
@@ -174,41 +174,41 @@ impl WindowLeases {
             }
             return;
         }
-        if trigger == Trigger::Retry && usage.demand.covered > 0 {
-            cx.counters.waiting().rights_came(row, reading.unused());
+        if trigger == ReviewCause::Retry && usage.demand.covered > 0 {
+            cx.counters.waiting().rights_came(row, leased.unused());
         }
-        self.report(cx, row, (reading, usage), trigger);
+        self.report(cx, row, (leased, usage), trigger);
     }
 
     fn report(
         &mut self,
         cx: &mut Context<'_>,
         row: RowRef,
-        (mut reading, mut usage): (LeasedRow, Usage),
-        trigger: Trigger,
+        (mut leased, mut usage): (LeasedRow, LeaseUsage),
+        trigger: ReviewCause,
     ) {
-        let (key, serials) = (reading.view.key, &mut self.serials);
+        let (key, serials) = (leased.view.key, &mut self.serials);
         let arbiter = cx.peers.arbiter(key.key);
-        let holding = self.holdings.touch(row, cx.now.monotonic, || Holding {
-            account: Account::open(reading.lease.ceiling, serials),
+        let holding = self.holdings.touch(row, cx.now.monotonic, || HeldLease {
+            account: Account::open(leased.lease.ceiling, serials),
             arbiter,
             attempts: 0,
         });
         if std::mem::replace(&mut holding.arbiter, arbiter) != arbiter {
             // This voids the outstanding request and the grants in transit. The new arbiter has no ledger.
-            holding.account = Account::open(ceiling_without_ledger(cx.counters, &reading), serials);
+            holding.account = Account::open(ceiling_without_ledger(cx.counters, &leased), serials);
             holding.attempts = 0;
         }
         let account = &mut holding.account;
-        if reading.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
+        if leased.lease.ceiling.max(usage.count + usage.demand.covered) < account.lease()
             && cx.counters.lease(row).is_some()
         {
             // A change of the rules has lowered the lease.
-            *account = Account::open(reading.lease.ceiling.max(usage.count), serials);
+            *account = Account::open(leased.lease.ceiling.max(usage.count), serials);
         }
         let had_request = account.has_request();
         match trigger {
-            Trigger::Recall { keep, preempts, .. } => {
+            ReviewCause::Recall { keep, preempts, .. } => {
                 let needed = if preempts { usage.count } else { usage.covered() };
                 account.release(needed + keep, serials);
             }
@@ -221,41 +221,41 @@ impl WindowLeases {
             .lease(row)
             .is_none_or(|lease| lease.ceiling != account.lease())
         {
-            reading.lease.ceiling = account.lease();
-            cx.counters.set_lease(row, reading.lease);
+            leased.lease.ceiling = account.lease();
+            cx.counters.set_lease(row, leased.lease);
             // Requests may have used the higher lease until now.
-            reading.view.own = cx.counters.view(row).map_or(usage.count, |view| view.own);
-            usage = usage_of(cx.counters, row, &reading);
+            leased.view.own = cx.counters.view(row).map_or(usage.count, |view| view.own);
+            usage = usage_of(cx.counters, row, &leased);
         }
-        let lacks = usage.demand.uncovered > 0;
-        let asks = account.needs_request(&usage)
+        let is_uncovered = usage.demand.uncovered > 0;
+        let must_request = account.needs_request(&usage)
             || match trigger {
-                Trigger::Hits => !account.has_request() && usage.demand.covered == 0,
-                Trigger::Retry => lacks,
-                Trigger::Recall { from, .. } => from == arbiter && lacks,
-                Trigger::Demand => false,
+                ReviewCause::Hits => !account.has_request() && usage.demand.covered == 0,
+                ReviewCause::Retry => is_uncovered,
+                ReviewCause::Recall { from, .. } => from == arbiter && is_uncovered,
+                ReviewCause::Demand => false,
             };
         let recaller = match trigger {
-            Trigger::Recall { from, .. } if !(asks && from == arbiter) => Some(from),
+            ReviewCause::Recall { from, .. } if !(must_request && from == arbiter) => Some(from),
             _ => None,
         };
-        if recaller == Some(arbiter) || trigger == Trigger::Retry && !asks {
+        if recaller == Some(arbiter) || trigger == ReviewCause::Retry && !must_request {
             // No answer to an outstanding request is expected any more.
             account.cancel_request();
         }
-        let answer = recaller.map(|to| (to, account.report(&usage, false, serials)));
-        let request = asks.then(|| (arbiter, account.report(&usage, true, serials)));
-        holding.attempts += u32::from(trigger == Trigger::Retry);
+        let reply = recaller.map(|to| (to, account.report(&usage, false, serials)));
+        let request = must_request.then(|| (arbiter, account.report(&usage, true, serials)));
+        holding.attempts += u32::from(trigger == ReviewCause::Retry);
         let retry_at = cx.now.monotonic + backoff(cx.peers.retry_interval(arbiter), holding.attempts);
-        let is_active = holding.account.has_request() || usage.demand.covered > 0 || lacks;
+        let is_active = holding.account.has_request() || usage.demand.covered > 0 || is_uncovered;
         let running = self
             .holdings
             .timer(&row)
-            .filter(|_| trigger != Trigger::Retry && (had_request || !asks));
+            .filter(|_| trigger != ReviewCause::Retry && (had_request || !must_request));
         self.holdings
             .set_timer(row, is_active.then(|| running.unwrap_or(retry_at)));
-        for (to, report) in answer.into_iter().chain(request) {
-            cx.peers.send(to, key, LeaseMessage::Report(report));
+        for (to, report) in reply.into_iter().chain(request) {
+            cx.peers.send(to, key, LeaseMessage::LeaseReport(report));
         }
     }
 
@@ -263,8 +263,8 @@ impl WindowLeases {
     pub(crate) fn close_idle_accounts(&mut self, cx: &mut Context<'_>) {
         let cutoff = cx.now.monotonic.saturating_sub(cx.peers.timeout());
         while let Some((row, _)) = self.holdings.pop_idle(cutoff) {
-            if let Some(reading) = cx.counters.leased_row(row, cx.now.wall) {
-                let ceiling = ceiling_without_ledger(cx.counters, &reading);
+            if let Some(leased) = cx.counters.leased_row(row, cx.now.wall) {
+                let ceiling = ceiling_without_ledger(cx.counters, &leased);
                 cx.counters.set_lease(row, Lease { ceiling, others: 0 });
             }
         }

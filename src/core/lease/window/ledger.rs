@@ -10,7 +10,7 @@ use crdts::{CmRDT, Dot, LWWReg, VClock};
 use smallvec::SmallVec;
 
 use super::size;
-use crate::gossip::codec::{COUNT_MAX, LeaseGrant, Report, Verdict};
+use crate::gossip::codec::{COUNT_MAX, LeaseGrant, LeaseReport, GrantStatus};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
@@ -28,7 +28,7 @@ pub(crate) struct Ledger {
     /// The G-Counter of the row: replicated counts, merged with the newer ones in reports.
     counts: VClock<OriginIndex>,
     /// Sorted by node.
-    entries: SmallVec<[Entry; 1]>,
+    entries: SmallVec<[Holder; 1]>,
     /// The nodes that wait for an answer, in the order of arrival, each with its deadline, which progress extends.
     queue: SmallVec<[(OriginIndex, Duration); 1]>,
     /// Sorted by node.
@@ -39,15 +39,15 @@ pub(crate) struct Ledger {
 
 /// A node that has reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Entry {
+struct Holder {
     node: OriginIndex,
-    report: LWWReg<Report, u64>,
+    report: LWWReg<LeaseReport, u64>,
     /// The upper bound of its lease.
     lease: u64,
     /// The count that it reaches when the waiting requests that fit its lease are admitted.
     covered: u64,
     /// Until then `covered` counts as spent. Afterwards it has been replicated, or the clients have gone.
-    is_spent_until: Duration,
+    spent_until: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -76,7 +76,7 @@ impl Ledger {
     pub(crate) fn handle_report(
         &mut self,
         node: OriginIndex,
-        report: Report,
+        report: LeaseReport,
         timeout: Duration,
         now: Duration,
     ) {
@@ -84,9 +84,9 @@ impl Ledger {
         let at = self.position(node).unwrap_or_else(|at| {
             self.entries.insert(
                 at,
-                Entry {
+                Holder {
                     node,
-                    ..Entry::default()
+                    ..Holder::default()
                 },
             );
             at
@@ -100,15 +100,15 @@ impl Ledger {
         let report = entry.report.val;
         // A grant may be in transit, or a new term may have voided it. Other nodes have been denied because of the requests
         // that it covers, so these keep their hits.
-        let is_kept = !is_new_term || now < entry.is_spent_until && !report.is_conditional;
-        let granted = if is_kept { entry.covered } else { 0 };
+        let keeps_covered = !is_new_term || now < entry.spent_until && !report.is_conditional;
+        let granted = if keeps_covered { entry.covered } else { 0 };
         entry.covered = report.covered;
-        entry.covered += entry.usable(granted.saturating_sub(report.covered));
+        entry.covered += entry.usable_hits(granted.saturating_sub(report.covered));
         if is_new_term {
             entry.lease = entry.covered;
         }
         entry.lease = entry.lease.max(report.lease).max(entry.covered);
-        entry.is_spent_until = now + timeout;
+        entry.spent_until = now + timeout;
         if !report.is_request {
             self.queue.retain(|(queued, _)| *queued != node);
             return;
@@ -137,10 +137,10 @@ impl Ledger {
     pub(crate) fn allocate(&mut self, cluster: Cluster<'_>, now: Duration, grants: &mut Grants) {
         let mut total = self.total(cluster, now);
         let mut queue = std::mem::take(&mut self.queue);
-        queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Entry::priority));
+        queue.sort_by_key(|(node, _)| self.entry(*node).and_then(Holder::priority));
         let mut progress = SmallVec::<[bool; 8]>::new();
         for (node, until) in &mut queue {
-            let has_gained = self.change(*node, &mut total, cluster, now, Entry::cover);
+            let has_gained = self.raise_lease(*node, &mut total, cluster, now, Holder::cover);
             if has_gained {
                 *until = deadline(cluster.timeout, now);
             }
@@ -149,73 +149,73 @@ impl Ledger {
         let free = self.room.saturating_sub(total.spent);
         let entries = queue.iter().filter_map(|(node, _)| self.entry(*node));
         let unmet = entries.filter(|entry| entry.report.val.next_cost <= free && !entry.must_report_again());
-        let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet()));
+        let unmet = unmet.fold(0, |sum: u64, entry| sum.saturating_add(entry.unmet_hits()));
         // After a recall, at least half of the free hits that nobody waits for are in the pool.
         let keep = free.saturating_sub(unmet) / (4 * cluster.nodes);
         let is_renewing = |node| unmet == 0 && queue.iter().any(|(queued, _)| *queued == node);
-        let mut holders = self.holders(2 * keep, cluster, now);
-        holders.retain(|node| !is_renewing(*node));
+        let mut targets = self.recall_targets(2 * keep, cluster, now);
+        targets.retain(|node| !is_renewing(*node));
         for ((node, until), has_gained) in queue.into_iter().zip(progress) {
             let may_wait = now < until;
-            let outlook = Outlook {
+            let outlook = RequestOptions {
                 has_gained,
-                has_spare: unmet == 0,
+                may_lease_spare: unmet == 0,
                 may_wait,
-                may_recall: may_wait && !holders.is_empty(),
+                may_recall: may_wait && !targets.is_empty(),
             };
-            let verdict = self.judge(node, outlook, &mut total, cluster, now);
-            if verdict == Verdict::Partial {
+            let verdict = self.decide_request(node, outlook, &mut total, cluster, now);
+            if verdict == GrantStatus::Partial {
                 self.queue.push((node, until));
             }
-            if verdict != Verdict::Partial || has_gained {
+            if verdict != GrantStatus::Partial || has_gained {
                 grants.push((node, self.grant(node, verdict, total, cluster, now)));
             }
         }
         if self.queue.is_empty() {
-            holders.clear();
+            targets.clear();
         }
         let waiting = self.queue.iter().filter_map(|(node, _)| self.entry(*node));
         let first = waiting
-            .filter(|entry| entry.unmet() > 0)
-            .map(Entry::priority)
+            .filter(|entry| entry.unmet_hits() > 0)
+            .map(Holder::priority)
             .min();
-        for (node, is_repeated) in self.recall(&holders, keep, cluster, now) {
+        for (node, is_repeated) in self.track_recalls(&targets, keep, cluster, now) {
             // It has had time to spend its lease, so its requests wait for another row.
-            let yields = |entry: &Entry| first.is_some_and(|first| first < entry.priority());
+            let yields = |entry: &Holder| first.is_some_and(|first| first < entry.priority());
             let preempts = is_repeated && self.entry(node).is_some_and(yields);
             grants.push((
                 node,
-                self.grant(node, Verdict::Recall { keep, preempts }, total, cluster, now),
+                self.grant(node, GrantStatus::Recall { keep, preempts }, total, cluster, now),
             ));
         }
     }
 
     /// Decides the request of `node` after all waiting requests have taken their part of the pool.
-    fn judge(
+    fn decide_request(
         &mut self,
         node: OriginIndex,
-        outlook: Outlook,
+        outlook: RequestOptions,
         total: &mut Balance,
         cluster: Cluster<'_>,
         now: Duration,
-    ) -> Verdict {
+    ) -> GrantStatus {
         let Some(entry) = self.entry(node) else {
-            return Verdict::Complete;
+            return GrantStatus::Complete;
         };
         let (report, room) = (entry.report.val, self.room);
         if entry.must_report_again() {
-            return Verdict::Complete;
+            return GrantStatus::Complete;
         }
-        if entry.unmet() > 0 {
+        if entry.unmet_hits() > 0 {
             let others = total.spent - self.balance(node, cluster, now).spent;
             return if total.spent.saturating_add(report.next_cost) > room {
                 let most = room.saturating_sub(others).max(entry.covered);
-                Verdict::Exhausted { most }
+                GrantStatus::Exhausted { most }
             } else if outlook.may_wait {
-                Verdict::Partial
+                GrantStatus::Partial
             } else {
                 // Reachable nodes hold the rest for requests that wait for other limits.
-                Verdict::Exhausted { most: entry.lease }
+                GrantStatus::Exhausted { most: entry.lease }
             };
         }
         let spent = total.spent
@@ -224,9 +224,9 @@ impl Ledger {
                 .saturating_sub(self.balance(node, cluster, now).spent);
         // Hits in advance could not be recalled in time from a lagging node.
         let spare =
-            size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_prompt(node));
-        if outlook.has_spare {
-            self.change(node, total, cluster, now, |entry, most| {
+            size::spare(report.wanted, spent, room, cluster.nodes) * u64::from(cluster.is_responsive(node));
+        if outlook.may_lease_spare {
+            self.raise_lease(node, total, cluster, now, |entry, most| {
                 entry.lease = entry.lease.max(most.min(report.wanted + spare));
                 false
             });
@@ -236,20 +236,20 @@ impl Ledger {
             .entry(node)
             .is_some_and(|entry| entry.lease < report.wanted + spare.div_ceil(2));
         if is_renewal && is_short && outlook.may_recall {
-            Verdict::Partial
+            GrantStatus::Partial
         } else {
-            Verdict::Complete
+            GrantStatus::Complete
         }
     }
 
-    /// Lets `change` raise the lease of `node` up to the bound that it is given, and updates `total`.
-    fn change(
+    /// Lets `raise_lease` raise the lease of `node` up to the bound that it is given, and updates `total`.
+    fn raise_lease(
         &mut self,
         node: OriginIndex,
         total: &mut Balance,
         cluster: Cluster<'_>,
         now: Duration,
-        change: impl FnOnce(&mut Entry, u64) -> bool,
+        update: impl FnOnce(&mut Holder, u64) -> bool,
     ) -> bool {
         let Ok(at) = self.position(node) else {
             return false;
@@ -257,9 +257,9 @@ impl Ledger {
         let before = self.balance(node, cluster, now);
         let most = self.room.saturating_sub(total.leased - before.leased);
         let entry = &mut self.entries[at];
-        let has_gained = change(entry, most);
+        let has_gained = update(entry, most);
         if has_gained {
-            entry.is_spent_until = now + cluster.timeout;
+            entry.spent_until = now + cluster.timeout;
         }
         let after = self.balance(node, cluster, now);
         total.leased += after.leased - before.leased;
@@ -268,7 +268,7 @@ impl Ledger {
     }
 
     /// Returns the reachable nodes that may hold more than `unused` hits.
-    fn holders(&self, unused: u64, cluster: Cluster<'_>, now: Duration) -> Vec<OriginIndex> {
+    fn recall_targets(&self, unused: u64, cluster: Cluster<'_>, now: Duration) -> Vec<OriginIndex> {
         let holds = |node: &OriginIndex| {
             let balance = self.balance(*node, cluster, now);
             balance.leased - balance.spent > unused
@@ -276,17 +276,17 @@ impl Ledger {
         cluster.reachable.iter().copied().filter(holds).collect()
     }
 
-    /// Tracks a recall for each of `holders`, and returns those to send one to now, each with whether it is a repetition.
-    fn recall(
+    /// Tracks a recall for each of `recall_targets`, and returns those to send one to now, each with whether it is a repetition.
+    fn track_recalls(
         &mut self,
-        holders: &[OriginIndex],
+        targets: &[OriginIndex],
         keep: u64,
         cluster: Cluster<'_>,
         now: Duration,
     ) -> Vec<(OriginIndex, bool)> {
         let earlier = std::mem::take(&mut self.recalls);
-        let mut due = Vec::new();
-        for &node in holders {
+        let mut to_send = Vec::new();
+        for &node in targets {
             let sent = earlier.binary_search_by_key(&node, |recall| recall.node).ok();
             // A recall that leaves at most twice as much still ends the node's place among the holders.
             let sent = sent
@@ -294,7 +294,7 @@ impl Ledger {
                 .filter(|recall| recall.keep <= 2 * keep);
             self.recalls
                 .push(sent.filter(|recall| now < recall.retry_at).unwrap_or_else(|| {
-                    due.push((node, sent.is_some()));
+                    to_send.push((node, sent.is_some()));
                     Recall {
                         node,
                         keep,
@@ -302,13 +302,13 @@ impl Ledger {
                     }
                 }));
         }
-        due
+        to_send
     }
 
     fn grant(
         &self,
         node: OriginIndex,
-        verdict: Verdict,
+        verdict: GrantStatus,
         total: Balance,
         cluster: Cluster<'_>,
         now: Duration,
@@ -323,7 +323,7 @@ impl Ledger {
             term: report.term,
             lease: entry.map_or(0, |entry| entry.lease),
             others: others.min(COUNT_MAX),
-            verdict,
+            status: verdict,
         }
     }
 
@@ -350,7 +350,7 @@ impl Ledger {
     fn balance(&self, node: OriginIndex, cluster: Cluster<'_>, now: Duration) -> Balance {
         let count = self.counts.get(&node);
         let entry = self.entry(node);
-        if !cluster.is_prompt(node) {
+        if !cluster.is_responsive(node) {
             // It may read its grants at any time.
             let spent = count.max(entry.map_or(0, |entry| entry.covered));
             return Balance { leased: spent, spent };
@@ -365,29 +365,29 @@ impl Ledger {
         self.entries.binary_search_by_key(&node, |entry| entry.node)
     }
 
-    fn entry(&self, node: OriginIndex) -> Option<&Entry> {
+    fn entry(&self, node: OriginIndex) -> Option<&Holder> {
         self.position(node).ok().map(|at| &self.entries[at])
     }
 }
 
 /// The options for one request in a round of allocation.
 #[derive(Clone, Copy)]
-struct Outlook {
+struct RequestOptions {
     /// It has just received hits for waiting requests.
     has_gained: bool,
     /// No request waits for hits.
-    has_spare: bool,
+    may_lease_spare: bool,
     may_wait: bool,
     may_recall: bool,
 }
 
-impl Entry {
-    fn unmet(&self) -> u64 {
+impl Holder {
+    fn unmet_hits(&self) -> u64 {
         self.report.val.wanted - self.covered
     }
 
     fn spent(&self, now: Duration) -> u64 {
-        if now < self.is_spent_until && !self.report.val.is_conditional {
+        if now < self.spent_until && !self.report.val.is_conditional {
             self.covered
         } else {
             0
@@ -395,15 +395,15 @@ impl Entry {
     }
 
     /// Returns the part of `available` hits that the uncovered requests are certain to use.
-    fn usable(&self, available: u64) -> u64 {
-        let Report {
+    fn usable_hits(&self, available: u64) -> u64 {
+        let LeaseReport {
             next_cost,
             has_mixed_costs,
             covered,
             ..
         } = self.report.val;
-        if available >= self.unmet() {
-            self.unmet()
+        if available >= self.unmet_hits() {
+            self.unmet_hits()
         } else if !has_mixed_costs {
             available - available % next_cost.max(1)
         } else if self.covered == covered && available >= next_cost {
@@ -417,7 +417,7 @@ impl Entry {
     /// Covers as many waiting requests as a lease of `most` allows. Returns whether that is more than before.
     fn cover(&mut self, most: u64) -> bool {
         let most = most.max(self.lease);
-        let gained = self.usable(most - self.covered);
+        let gained = self.usable_hits(most - self.covered);
         self.covered += gained;
         self.lease = self.lease.max(self.covered);
         gained > 0
@@ -426,7 +426,7 @@ impl Entry {
     /// Returns whether the cost of the next uncovered request is unknown.
     fn must_report_again(&self) -> bool {
         let report = &self.report.val;
-        report.has_mixed_costs && self.unmet() > 0 && self.covered > report.covered
+        report.has_mixed_costs && self.unmet_hits() > 0 && self.covered > report.covered
     }
 
     /// Orders the nodes in the same way in every ledger, so that two requests cannot each hold a lease that the other

@@ -19,36 +19,36 @@ use std::time::Duration;
 use weir_rules::RowKey;
 
 use super::peers::Context;
-use super::timed_table::Table;
+use super::timed_table::TimedTable;
 use crate::table::RowRef;
-use account::Serials;
-use holder::{Holding, Trigger};
+use account::SerialCounter;
+use holder::{HeldLease, ReviewCause};
 use ledger::Ledger;
 
 /// The window leases of one node, as a holder and as an arbiter.
 #[derive(Default)]
 pub(crate) struct WindowLeases {
-    serials: Serials,
-    pub(crate) holdings: Table<RowRef, Holding>,
-    pub(crate) ledgers: Table<RowKey, Ledger>,
+    serials: SerialCounter,
+    pub(crate) holdings: TimedTable<RowRef, HeldLease>,
+    pub(crate) ledgers: TimedTable<RowKey, Ledger>,
     /// Ledgers that have changed since their last allocation.
-    unallocated: BTreeSet<RowKey>,
+    changed_ledgers: BTreeSet<RowKey>,
 }
 
 impl WindowLeases {
     /// Retransmits requests and recalls.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        for row in self.holdings.due(cx.now.monotonic) {
-            self.review(cx, row, Trigger::Retry);
+        for row in self.holdings.expired(cx.now.monotonic) {
+            self.review_lease(cx, row, ReviewCause::Retry);
         }
-        self.unallocated.extend(self.ledgers.due(cx.now.monotonic));
+        self.changed_ledgers.extend(self.ledgers.expired(cx.now.monotonic));
     }
 
     /// The members, their conditions or the arbiters may have changed.
     pub(crate) fn review_all(&mut self, cx: &mut Context<'_>) {
-        for row in self.holdings.due(Duration::MAX) {
+        for row in self.holdings.expired(Duration::MAX) {
             self.handle_demand(cx, row);
         }
-        self.unallocated.extend(self.ledgers.due(Duration::MAX));
+        self.changed_ledgers.extend(self.ledgers.expired(Duration::MAX));
     }
 }

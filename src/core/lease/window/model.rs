@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use stateright::{Model, Property};
 
-use super::account::{Account, Serials, Usage};
+use super::account::{Account, SerialCounter, LeaseUsage};
 use super::ledger::Ledger;
 use super::size;
-use crate::bounded::model::{holds, violates};
-use crate::decide::Demand;
-use crate::gossip::codec::{LeaseMessage, Verdict};
+use crate::bounded::model::{assert_holds, assert_violates};
+use crate::decide::LeaseDemand;
+use crate::gossip::codec::{LeaseMessage, GrantStatus};
 use crate::gossip::log::version_log::OriginIndex;
 use crate::lease::peers::cluster::Cluster;
 
@@ -34,7 +34,7 @@ enum Fault {
 }
 
 #[derive(Clone, Debug)]
-struct Leasing {
+struct LeaseModel {
     limit: u64,
     cost: u64,
     /// Requests per node.
@@ -51,14 +51,14 @@ struct Leasing {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Node {
     account: Account,
-    serials: Serials,
+    serials: SerialCounter,
     reports: u8,
     arbiter: usize,
     ledger: Ledger,
     /// Its copy of the G-Counter.
     counts: [u64; NODES],
     waiting: u64,
-    offered: u64,
+    requests_received: u64,
 }
 
 impl Node {
@@ -74,7 +74,7 @@ struct State {
     nodes: [Node; NODES],
     network: BTreeSet<(usize, usize, LeaseMessage)>,
     /// After a crash: the hits and leases of which the next arbiter could not know.
-    unknown: Option<u64>,
+    unknown_hits: Option<u64>,
     has_forgotten: bool,
 }
 
@@ -94,7 +94,7 @@ fn index(node: usize) -> OriginIndex {
     OriginIndex(u16::try_from(node).unwrap())
 }
 
-impl Leasing {
+impl LeaseModel {
     fn new(limit: u64, cost: u64, requests: u64, fault: Fault) -> Self {
         Self {
             limit,
@@ -116,23 +116,23 @@ impl Leasing {
         self.limit
             + match self.fault {
                 Fault::None | Fault::IdleLedger => 0,
-                Fault::Crash => state.unknown.unwrap_or(0),
+                Fault::Crash => state.unknown_hits.unwrap_or(0),
                 Fault::TwoArbiters => self.limit,
                 Fault::UnknownJoiner => size::implicit(self.limit, NODES as u64),
             }
     }
 
-    fn usage(&self, node: &Node, me: usize) -> Usage {
+    fn usage(&self, node: &Node, me: usize) -> LeaseUsage {
         let count = node.counts[me];
         let covered = node.waiting.min((node.account.lease() - count) / self.cost) * self.cost;
-        let demand = Demand {
+        let demand = LeaseDemand {
             covered,
             uncovered: node.waiting * self.cost - covered,
             next_cost: self.cost,
             has_mixed_costs: self.has_mixed_costs,
             is_conditional: self.is_conditional,
         };
-        Usage {
+        LeaseUsage {
             room: self.limit,
             count,
             demand,
@@ -144,7 +144,7 @@ impl Leasing {
         let usage = self.usage(node, from);
         let report = node.account.report(&usage, is_request, &mut node.serials);
         node.reports += 1;
-        state.network.insert((from, to, LeaseMessage::Report(report)));
+        state.network.insert((from, to, LeaseMessage::LeaseReport(report)));
     }
 
     fn deliver(&self, state: &mut State, from: usize, to: usize, message: LeaseMessage) {
@@ -153,7 +153,7 @@ impl Leasing {
             LeaseMessage::PoolReport(_) | LeaseMessage::PoolGrant(_) | LeaseMessage::PoolRecall(_) => {
                 unreachable!("the model has no pools")
             }
-            LeaseMessage::Report(report) => {
+            LeaseMessage::LeaseReport(report) => {
                 let sees = |peer: &usize| match self.fault {
                     Fault::Crash => *peer != 0 || to == 0,
                     Fault::UnknownJoiner => *peer != 2,
@@ -185,7 +185,7 @@ impl Leasing {
                     grant.term = account.report(&self.usage(node, to), false, &mut serials).term;
                 }
                 node.account.handle_grant(&grant);
-                if let Verdict::Recall { keep, .. } = grant.verdict {
+                if let GrantStatus::Recall { keep, .. } = grant.status {
                     // Time stands still, so no recall is repeated. Here every recall preempts conditional requests.
                     let usage = self.usage(node, to);
                     let needed = if self.is_conditional {
@@ -235,13 +235,13 @@ impl Leasing {
 /// Bounds the state space.
 const REPORTS_MAX: u8 = 5;
 
-impl Model for Leasing {
+impl Model for LeaseModel {
     type State = State;
     type Action = Action;
 
     fn init_states(&self) -> Vec<State> {
         let node = |me| {
-            let mut serials = Serials::default();
+            let mut serials = SerialCounter::default();
             Node {
                 account: Account::open(size::implicit(self.limit, self.nodes_at(me)), &mut serials),
                 serials,
@@ -250,26 +250,26 @@ impl Model for Leasing {
                 ledger: Ledger::default(),
                 counts: [0; NODES],
                 waiting: 0,
-                offered: 0,
+                requests_received: 0,
             }
         };
         vec![State {
             nodes: std::array::from_fn(node),
             network: BTreeSet::new(),
-            unknown: None,
+            unknown_hits: None,
             has_forgotten: false,
         }]
     }
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
-        let first_live = usize::from(state.unknown.is_some());
+        let first_live = usize::from(state.unknown_hits.is_some());
         for (me, node) in state.nodes.iter().enumerate().skip(first_live) {
             let is_heard = self.fault != Fault::UnknownJoiner || me != 2;
             let offers = [
-                (node.offered < self.requests, Action::Offer(me)),
+                (node.requests_received < self.requests, Action::Offer(me)),
                 (node.waiting > 0, Action::Disconnect(me)),
                 (
-                    node.reports < REPORTS_MAX && node.offered > 0 && is_heard,
+                    node.reports < REPORTS_MAX && node.requests_received > 0 && is_heard,
                     Action::Request(me),
                 ),
                 (first_live == 1 && node.arbiter == 0, Action::Suspect(me)),
@@ -303,7 +303,7 @@ impl Model for Leasing {
         match action {
             Action::Offer(me) => {
                 let node = &mut state.nodes[me];
-                (node.offered, node.waiting) = (node.offered + 1, node.waiting + 1);
+                (node.requests_received, node.waiting) = (node.requests_received + 1, node.waiting + 1);
                 self.admit(node, me);
             }
             Action::Disconnect(me) => state.nodes[me].waiting -= 1,
@@ -330,7 +330,7 @@ impl Model for Leasing {
                     state.nodes[me].lower_lease(me, self.limit);
                 }
             }
-            Action::Crash => state.unknown = Some(self.unknown_to_successor(&state)),
+            Action::Crash => state.unknown_hits = Some(self.unknown_to_successor(&state)),
             Action::Suspect(me) => {
                 let node = &mut state.nodes[me];
                 node.arbiter = 1;
@@ -343,7 +343,7 @@ impl Model for Leasing {
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
             Property::always(WITHIN_BOUND, |model: &Self, state: &State| {
-                let is_crashed = |me| me == 0 && state.unknown.is_some();
+                let is_crashed = |me| me == 0 && state.unknown_hits.is_some();
                 let most = |(me, node): (usize, &Node)| {
                     if is_crashed(me) {
                         node.counts[me]
@@ -368,13 +368,13 @@ impl Model for Leasing {
 
 #[test]
 fn one_arbiter_never_leases_more_than_the_limit() {
-    holds("below the node count", &Leasing::new(2, 1, 2, Fault::None));
-    holds("implicit leases", &Leasing::new(4, 1, 3, Fault::None));
-    let costs = Leasing::new(6, 3, 2, Fault::None);
-    holds("costs", &costs);
-    holds(
+    assert_holds("below the node count", &LeaseModel::new(2, 1, 2, Fault::None));
+    assert_holds("implicit leases", &LeaseModel::new(4, 1, 3, Fault::None));
+    let costs = LeaseModel::new(6, 3, 2, Fault::None);
+    assert_holds("costs", &costs);
+    assert_holds(
         "mixed costs and several rows",
-        &Leasing {
+        &LeaseModel {
             has_mixed_costs: true,
             is_conditional: true,
             ..costs
@@ -384,30 +384,30 @@ fn one_arbiter_never_leases_more_than_the_limit() {
 
 #[test]
 fn an_arbiter_can_forget_an_idle_ledger() {
-    holds("idle ledger", &Leasing::new(12, 2, 4, Fault::IdleLedger));
+    assert_holds("idle ledger", &LeaseModel::new(12, 2, 4, Fault::IdleLedger));
 }
 
 #[test]
 fn a_crash_of_the_arbiter_adds_only_the_hits_that_its_successor_cannot_know() {
-    holds("crash", &Leasing::new(2, 1, 2, Fault::Crash));
-    holds("crash with spare leases", &Leasing::new(12, 2, 4, Fault::Crash));
+    assert_holds("crash", &LeaseModel::new(2, 1, 2, Fault::Crash));
+    assert_holds("crash with spare leases", &LeaseModel::new(12, 2, 4, Fault::Crash));
 }
 
 #[test]
 fn two_arbiters_lease_at_most_twice_the_limit() {
-    holds("two arbiters", &Leasing::new(2, 1, 2, Fault::TwoArbiters));
+    assert_holds("two arbiters", &LeaseModel::new(2, 1, 2, Fault::TwoArbiters));
 }
 
 #[test]
 fn a_node_that_the_arbiter_does_not_know_adds_at_most_its_implicit_lease() {
-    holds("unknown joiner", &Leasing::new(6, 1, 4, Fault::UnknownJoiner));
+    assert_holds("unknown joiner", &LeaseModel::new(6, 1, 4, Fault::UnknownJoiner));
 }
 
 #[test]
 fn the_limit_is_exceeded_if_grants_of_an_earlier_term_are_accepted() {
-    let broken = Leasing {
+    let broken = LeaseModel {
         ignores_terms: true,
-        ..Leasing::new(1, 1, 1, Fault::None)
+        ..LeaseModel::new(1, 1, 1, Fault::None)
     };
-    violates("without terms", WITHIN_BOUND, broken);
+    assert_violates("without terms", WITHIN_BOUND, broken);
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// A lease never exceeds this multiple of the hits that its holder has asked for. An arbiter without a ledger can
 /// therefore derive an upper bound of every lease from the replicated counts.
-const GROWTH: u64 = 4;
+const GROWTH_FACTOR: u64 = 4;
 
 /// The least time before a silent peer is suspected: TCP's minimum retransmission timeout on Linux. A busy peer can
 /// stall for many round trips, and suspecting a live arbiter gives its keys a second one.
@@ -56,7 +56,7 @@ pub(crate) fn upper_bound(count: u64, room: u64, nodes: u64) -> u64 {
     let grown = if count < 2 || room < nodes {
         count
     } else {
-        count.saturating_mul(GROWTH)
+        count.saturating_mul(GROWTH_FACTOR)
     };
     grown.max(implicit(room, nodes))
 }
@@ -67,7 +67,7 @@ pub(crate) fn spare(count: u64, total: u64, room: u64, nodes: u64) -> u64 {
 }
 
 /// Returns whether a node should renew its lease in the background, so that no request has to wait for it.
-pub(crate) fn is_low(count: u64, ceiling: u64, total: u64, room: u64, nodes: u64) -> bool {
+pub(crate) fn needs_renewal(count: u64, ceiling: u64, total: u64, room: u64, nodes: u64) -> bool {
     let unused = ceiling.saturating_sub(count);
     if count < 2 || room < nodes || unused > count {
         return false;
@@ -127,7 +127,7 @@ mod tests {
             let total = count + peers;
             let renewed = count + spare(count, total, room, nodes);
             prop_assert!(renewed <= upper_bound(count, room, nodes));
-            prop_assert!(!is_low(count, renewed, total, room, nodes));
+            prop_assert!(!needs_renewal(count, renewed, total, room, nodes));
         }
     }
 }

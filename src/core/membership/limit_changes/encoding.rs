@@ -15,7 +15,7 @@ const WINDOWS_MAX: usize = 12;
 
 /// One change as it is published. Further fields of later versions are ignored.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct EncodedChange {
     rule: String,
     version: u64,
     windows: Option<Vec<String>>,
@@ -30,7 +30,7 @@ impl LimitChanges {
     /// As it is published.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let written = self.0.iter().map(|(rule, change)| Written {
+        let encoded = self.0.iter().map(|(rule, change)| EncodedChange {
             rule: rule.clone(),
             version: change.version,
             windows: change
@@ -42,7 +42,7 @@ impl LimitChanges {
             by: change.by.clone(),
             until: change.until.map(|until| until.0),
         });
-        serde_json::to_string(&written.collect::<Vec<_>>()).expect("texts and numbers are JSON")
+        serde_json::to_string(&encoded.collect::<Vec<_>>()).expect("texts and numbers are JSON")
     }
 
     /// Reads back what [`LimitChanges::to_text`] wrote. A change that this version does not understand is left out.
@@ -56,25 +56,25 @@ impl LimitChanges {
                 text.len()
             ));
         }
-        let written: Vec<serde_json::Value> =
+        let encoded: Vec<serde_json::Value> =
             serde_json::from_str(text).map_err(|error| error.to_string())?;
-        let changes = written.into_iter().take(CHANGES_MAX);
-        let changes = changes.filter_map(|written| serde_json::from_value(written).ok());
-        Ok(Self(changes.filter_map(Written::read).collect()))
+        let changes = encoded.into_iter().take(CHANGES_MAX);
+        let changes = changes.filter_map(|encoded| serde_json::from_value(encoded).ok());
+        Ok(Self(changes.filter_map(EncodedChange::decode).collect()))
     }
 }
 
-impl Written {
-    fn read(self) -> Option<(String, LimitChange)> {
+impl EncodedChange {
+    fn decode(self) -> Option<(String, LimitChange)> {
         let read = |texts: Vec<String>| -> Option<Windows> {
-            let is_some = (1..=WINDOWS_MAX).contains(&texts.len());
-            is_some.then(|| texts.iter().map(|text| text.parse().ok()).collect())?
+            let is_valid = (1..=WINDOWS_MAX).contains(&texts.len());
+            is_valid.then(|| texts.iter().map(|text| text.parse().ok()).collect())?
         };
         let windows = match self.windows {
             Some(texts) => Some(read(texts)?),
             None => None,
         };
-        let is_bounded = self.rule.len() <= NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
+        let is_in_range = self.rule.len() <= NAME_BYTES_MAX && self.version <= ModeVersion::VERSION_MAX;
         let change = LimitChange {
             version: self.version,
             windows,
@@ -83,6 +83,6 @@ impl Written {
             by: self.by,
             until: self.until.map(UnixMillis),
         };
-        is_bounded.then_some((self.rule, change))
+        is_in_range.then_some((self.rule, change))
     }
 }

@@ -23,10 +23,10 @@ pub(super) const CHANGES_MAX: usize = 32;
 pub(super) const NAME_BYTES_MAX: usize = 256;
 
 /// Nodes up to 0.4.0 do not adopt a removal that is older.
-const TAKEN_BACK: Duration = Duration::from_secs(7 * 24 * 3600);
+const REMOVAL_TTL: Duration = Duration::from_secs(7 * 24 * 3600);
 /// A version is the time of the operator's command in milliseconds, followed by three digits that count the changes. All releases
 /// prefer the higher version. An expiry only counts, so it replaces its own change and no later one.
-const COUNTS: u64 = 1_000;
+const COUNT_MODULUS: u64 = 1_000;
 
 /// The latest change of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,25 +72,25 @@ impl LimitChange {
     #[doc(hidden)]
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.version % COUNTS
+        self.version % COUNT_MODULUS
     }
 
     /// Of two changes under one version, made on two nodes that had not heard of each other, the later one wins; made
     /// in the same millisecond, that of the lesser node id. So all nodes pick the same, whatever they hear first.
     fn supersedes(&self, other: &Self) -> bool {
-        self.rank() > other.rank()
+        self.precedence() > other.precedence()
     }
 
-    fn rank(&self) -> (u64, UnixMillis, Reverse<&NodeId>) {
+    fn precedence(&self) -> (u64, UnixMillis, Reverse<&NodeId>) {
         (self.version, self.at, Reverse(&self.by))
     }
 
     /// Takes in since when another node takes the same change for agreed, and returns whether that is new. The
     /// earliest instant wins, so that all nodes come to the same.
-    fn hear_agreement(&mut self, other: &Self) -> bool {
+    fn merge_agreed_time(&mut self, other: &Self) -> bool {
         let is_earlier = other
             .from
-            .is_some_and(|told| self.from.is_none_or(|from| told < from));
+            .is_some_and(|other_from| self.from.is_none_or(|from| other_from < from));
         if is_earlier {
             self.from = other.from;
         }
@@ -98,8 +98,8 @@ impl LimitChange {
     }
 
     /// Nothing is left of it but that it was taken back.
-    fn is_over(&self, now: UnixMillis) -> bool {
-        self.windows.is_none() && self.at.plus(TAKEN_BACK) < now
+    fn is_old_removal(&self, now: UnixMillis) -> bool {
+        self.windows.is_none() && self.at.plus(REMOVAL_TTL) < now
     }
 }
 
@@ -148,12 +148,12 @@ impl LimitChanges {
         let known = self.0.get(rule);
         let repeated = known.filter(|known| known.windows == windows && known.until == until);
         // The clock of the node that made the last change may be ahead.
-        let millis = known.map_or(0, |known| known.version / COUNTS + 1).max(now.0);
+        let millis = known.map_or(0, |known| known.version / COUNT_MODULUS + 1).max(now.0);
         let count = known.map_or(0, LimitChange::count) + u64::from(repeated.is_none());
         let change = LimitChange {
             version: millis
-                .saturating_mul(COUNTS)
-                .saturating_add(count % COUNTS)
+                .saturating_mul(COUNT_MODULUS)
+                .saturating_add(count % COUNT_MODULUS)
                 .min(ModeVersion::VERSION_MAX),
             from: repeated.and_then(|known| known.from),
             at: repeated
@@ -165,7 +165,7 @@ impl LimitChanges {
         };
         if known.is_none()
             && self.0.len() >= CHANGES_MAX
-            && let Err(error) = self.make_room()
+            && let Err(error) = self.evict_removal()
         {
             return change.windows.map_or(Ok(()), |_| Err(error));
         }
@@ -195,9 +195,9 @@ impl LimitChanges {
     }
 
     /// Forgets the oldest change that was taken back.
-    fn make_room(&mut self) -> Result<(), ChangeError> {
-        let taken_back = self.0.iter().filter(|(_, change)| change.windows.is_none());
-        let oldest = taken_back.min_by_key(|(_, change)| change.at);
+    fn evict_removal(&mut self) -> Result<(), ChangeError> {
+        let removals = self.0.iter().filter(|(_, change)| change.windows.is_none());
+        let oldest = removals.min_by_key(|(_, change)| change.at);
         let oldest = oldest.map(|(rule, _)| rule.clone()).ok_or(ChangeError::TooMany)?;
         self.0.remove(&oldest);
         Ok(())
@@ -205,33 +205,33 @@ impl LimitChanges {
 
     /// Takes in what another node says at `now`, and returns whether anything is new.
     pub fn merge(&mut self, other: &Self, now: UnixMillis) -> bool {
-        let mut is_news = false;
+        let mut has_changed = false;
         for (rule, change) in &other.0 {
             let known = self.0.get_mut(rule);
-            if let Some(known) = known.filter(|known| known.rank() == change.rank()) {
-                is_news |= known.hear_agreement(change);
+            if let Some(known) = known.filter(|known| known.precedence() == change.precedence()) {
+                has_changed |= known.merge_agreed_time(change);
                 continue;
             }
             let known = self.0.get(rule);
             // A node up to 0.4.0 that has not adopted a removal starts the versions of its rule again.
-            let is_newer = |known: &LimitChange| match known.is_over(now) || change.is_over(now) {
-                true => (change.at, change.rank()) > (known.at, known.rank()),
+            let is_newer = |known: &LimitChange| match known.is_old_removal(now) || change.is_old_removal(now) {
+                true => (change.at, change.precedence()) > (known.at, known.precedence()),
                 false => change.supersedes(known),
             };
             if !known.is_none_or(is_newer) {
                 continue;
             }
-            if known.is_none() && self.0.len() >= CHANGES_MAX && !self.gives_way(rule, change) {
+            if known.is_none() && self.0.len() >= CHANGES_MAX && !self.evict_for(rule, change) {
                 continue;
             }
             self.0.insert(rule.clone(), change.clone());
-            is_news = true;
+            has_changed = true;
         }
-        is_news
+        has_changed
     }
 
     /// Two sides of a partition may have changed more rules than there is room for. All nodes keep the latest.
-    fn gives_way(&mut self, rule: &str, change: &LimitChange) -> bool {
+    fn evict_for(&mut self, rule: &str, change: &LimitChange) -> bool {
         let rank = |rule: &str, change: &LimitChange| (change.windows.is_some(), change.at, rule.to_owned());
         let least = self.0.iter().min_by_key(|(rule, change)| rank(rule, change));
         let Some(least) = least.filter(|(other, least)| rank(other, least) < rank(rule, change)) else {
@@ -245,7 +245,7 @@ impl LimitChanges {
     /// Whether the newest change of `rule` here is `change`.
     #[must_use]
     pub fn knows(&self, rule: &str, change: &LimitChange) -> bool {
-        self.get(rule).is_some_and(|known| known.rank() == change.rank())
+        self.get(rule).is_some_and(|known| known.precedence() == change.precedence())
     }
 
     /// Notes at `now` which changes are agreed, since `others` are what all other live nodes know; returns whether
@@ -259,11 +259,11 @@ impl LimitChanges {
         for other in others {
             agreed.retain(|(rule, change)| other.is_some_and(|other| other.knows(rule, change)));
         }
-        let is_news = !agreed.is_empty();
+        let has_changed = !agreed.is_empty();
         for (_, change) in agreed {
             change.from = Some(now);
         }
-        is_news
+        has_changed
     }
 
     /// Returns the changes that the limiter applies from `now` on.

@@ -1,5 +1,5 @@
 use proptest::prelude::*;
-use weir_rules::{Hits, KeyHash, Rule, Significance, SyncMode};
+use weir_rules::{Hits, KeyHash, Rule, SendThresholds, SyncMode};
 
 use super::encoding::TEXT_BYTES_MAX;
 use super::*;
@@ -71,7 +71,7 @@ fn a_repeated_command_changes_only_the_version() {
     changes.agree(std::iter::empty(), NOW);
     let before = changes.get("a").unwrap().clone();
     set(&mut changes, "a", Some("5/minute"), 9_000, "n2");
-    let version = before.version + 9_000 * COUNTS;
+    let version = before.version + 9_000 * COUNT_MODULUS;
     assert_eq!(changes.get("a"), Some(&LimitChange { version, ..before }));
 }
 
@@ -111,7 +111,7 @@ fn rules_are_changed_up_to_the_bound_and_what_was_taken_back_makes_room() {
 
 #[test]
 fn an_old_snapshot_does_not_undo_a_removal_on_a_node_that_joined_weeks_later() {
-    let (mut told, later) = (LimitChanges::default(), NOW.plus(TAKEN_BACK * 2));
+    let (mut told, later) = (LimitChanges::default(), NOW.plus(REMOVAL_TTL * 2));
     set(&mut told, "a", Some("5/minute"), 0, "n1");
     let snapshot = told.clone();
     set(&mut told, "a", None, 1, "n1");
@@ -151,27 +151,27 @@ fn after_a_year_of_overrides_a_new_node_can_change_any_rule_and_no_removal_is_un
 struct Node {
     limiter: Limiter,
     changes: LimitChanges,
-    heard: Vec<LimitChanges>,
+    peer_changes: Vec<LimitChanges>,
     /// When it first knew of the change.
-    informed: Option<UnixMillis>,
+    informed_at: Option<UnixMillis>,
 }
 
 impl Node {
     fn new(limit: u64, nodes: usize) -> Self {
         let rule = Rule::new("a", windows(&format!("{limit}/second")).unwrap());
         Self {
-            limiter: Limiter::new(vec![rule], SyncMode::Bounded, Significance::default(), 1024),
+            limiter: Limiter::new(vec![rule], SyncMode::Bounded, SendThresholds::default(), 1024),
             changes: LimitChanges::default(),
-            heard: vec![LimitChanges::default(); nodes - 1],
-            informed: None,
+            peer_changes: vec![LimitChanges::default(); nodes - 1],
+            informed_at: None,
         }
     }
 
     fn adopt(&mut self, now: UnixMillis) {
-        self.changes.agree(self.heard.iter().map(Some), now);
+        self.changes.agree(self.peer_changes.iter().map(Some), now);
         self.limiter.amend(self.changes.amendments(now));
-        if self.informed.is_none() && self.changes.get("a").is_some() {
-            self.informed = Some(now);
+        if self.informed_at.is_none() && self.changes.get("a").is_some() {
+            self.informed_at = Some(now);
         }
     }
 
@@ -210,11 +210,11 @@ proptest! {
                 let told = cluster[if other < node { other } else { other + 1 }].changes.to_text();
                 let told = LimitChanges::from_text(&told).unwrap();
                 cluster[node].changes.merge(&told, now);
-                cluster[node].heard[other] = told;
+                cluster[node].peer_changes[other] = told;
             }
             cluster[node].adopt(now);
             let start = UnixMillis(now.0 / 1_000 * 1_000);
-            let knew = |node: &Node| node.informed.is_some_and(|informed| informed < start);
+            let knew = |node: &Node| node.informed_at.is_some_and(|informed| informed < start);
             let all_knew = cluster.iter().all(knew);
             for node in &cluster {
                 let limit = node.limit(now);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use weir_rules::{Hits, KeyHash, Rule, Significance};
+use weir_rules::{Hits, KeyHash, Rule, SendThresholds};
 
 use super::*;
 use crate::decide::{Charge, Limiter, Outcome};
@@ -14,19 +14,19 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn newest(modes: &[ModeVersion]) -> ModeVersion {
     let first = ModeVersion::configured(SyncMode::Local);
-    let newer = |known: ModeVersion, heard: &ModeVersion| {
-        if heard.supersedes(known) { *heard } else { known }
+    let newer = |known: ModeVersion, received: &ModeVersion| {
+        if received.supersedes(known) { *received } else { known }
     };
     modes.iter().fold(first, newer)
 }
 
 /// A node that knows `announced`, of a cluster whose files say `gossip`.
 struct Node {
-    announced: Vec<Announcement>,
+    announced: Vec<ModeAnnouncement>,
     limiter: Limiter,
     is_known: bool,
     /// It has heard a mode from others, or was there from the start: before, nobody sets a mode on it.
-    has_heard: bool,
+    knows_mode: bool,
     /// Windows, by rule and start, that it decided otherwise than as bounded.
     admitted: BTreeSet<(usize, UnixMillis)>,
 }
@@ -42,28 +42,28 @@ impl Node {
                 [format!("1000000/{seconds}s").parse().unwrap()],
             )
         };
-        let significance = Significance {
+        let significance = SendThresholds {
             alpha_permille: 200,
             epsilon_permille: 10,
         };
         let rules = PERIODS.map(rule).to_vec();
         Self {
-            announced: vec![Announcement::of(ModeVersion::configured(SyncMode::Gossip))],
+            announced: vec![ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip))],
             limiter: Limiter::new(rules, SyncMode::Gossip, significance, 1_024),
             is_known: false,
-            has_heard: false,
+            knows_mode: false,
             admitted: BTreeSet::new(),
         }
     }
 
-    fn said(&self) -> Announcement {
+    fn announcement(&self) -> ModeAnnouncement {
         *self.announced.last().unwrap()
     }
 
     fn adopt(&mut self, mode: ModeVersion, now: UnixMillis) {
-        let said = self.said().adopt(mode, &self.limiter, || now);
-        assert_eq!(said.to_string().parse(), Ok(said));
-        self.announced.push(said);
+        let next = self.announcement().adopt(mode, &self.limiter, || now);
+        assert_eq!(next.to_string().parse(), Ok(next));
+        self.announced.push(next);
     }
 
     /// Without shares, a window in bounded mode admits nothing.
@@ -77,10 +77,10 @@ impl Node {
     }
 
     /// It said that it decides windows which start at `start` as bounded.
-    fn vouches(&self, start: UnixMillis) -> bool {
-        let mut said = self.announced.iter().rev();
-        let by = said.find(|said| said.vouched < start || said.set.version == 0);
-        by.is_some_and(|said| said.set.mode == SyncMode::Bounded)
+    fn is_committed(&self, start: UnixMillis) -> bool {
+        let mut announced = self.announced.iter().rev();
+        let by = announced.find(|announced| announced.vouched < start || announced.set.version == 0);
+        by.is_some_and(|announced| announced.set.mode == SyncMode::Bounded)
     }
 }
 
@@ -96,23 +96,23 @@ fn the_newest_mode_wins_in_whatever_order_it_is_heard() {
     assert_eq!((newest(&[early, late]), newest(&[late, early])), (early, early));
     let back = early.next(SyncMode::Gossip, NOW).next(SyncMode::Bounded, NOW);
     for set in [start, local, rival, later, early, back] {
-        let said = Announcement::of(set);
+        let said = ModeAnnouncement::of(set);
         assert_eq!(said.to_string().parse(), Ok(said));
     }
     // As the first releases read and write it.
-    assert_eq!(Announcement::of(local).to_string(), "1:local");
-    assert_eq!("1:local".parse(), Ok(Announcement::of(local)));
+    assert_eq!(ModeAnnouncement::of(local).to_string(), "1:local");
+    assert_eq!("1:local".parse(), Ok(ModeAnnouncement::of(local)));
 }
 
 #[test]
 fn to_set_again_what_was_set_changes_nothing() {
     let gossip = ModeVersion::configured(SyncMode::Gossip);
     let bounded = gossip.next(SyncMode::Bounded, NOW);
-    assert_eq!(bounded.from, NOW.plus(NOTICE));
+    assert_eq!(bounded.from, NOW.plus(SWITCH_DELAY));
     assert_eq!(bounded.next(SyncMode::Bounded, NOW.plus(SECOND)), bounded);
     // What every file says holds on, whoever says it again.
     let configured = ModeVersion::configured(SyncMode::Bounded);
-    let said = Announcement::of(configured).followed_by(configured.next(SyncMode::Bounded, NOW), NOW);
+    let said = ModeAnnouncement::of(configured).after_switch(configured.next(SyncMode::Bounded, NOW), NOW);
     assert_eq!(
         (said.set.version, said.set.from, said.vouched),
         (1, UnixMillis(0), UnixMillis(0))
@@ -120,20 +120,20 @@ fn to_set_again_what_was_set_changes_nothing() {
 }
 
 #[test]
-fn who_hears_late_adopts_the_instant_of_the_switch_and_vouches_from_when_it_heard() {
-    let gossip = Announcement::of(ModeVersion::configured(SyncMode::Gossip));
+fn a_late_node_adopts_the_switch_time_and_commits_from_when_it_learned() {
+    let gossip = ModeAnnouncement::of(ModeVersion::configured(SyncMode::Gossip));
     let bounded = gossip.set.next(SyncMode::Bounded, NOW);
-    let in_time = gossip.followed_by(bounded, NOW);
+    let in_time = gossip.after_switch(bounded, NOW);
     assert_eq!((in_time.set, in_time.vouched), (bounded, bounded.from));
-    let late = bounded.from.plus(NOTICE);
-    let said = gossip.followed_by(bounded, late);
+    let late = bounded.from.plus(SWITCH_DELAY);
+    let said = gossip.after_switch(bounded, late);
     assert_eq!((said.set, said.vouched), (bounded, late));
-    assert_eq!(bounded.steps(gossip, late), [(SyncMode::Bounded, bounded.from)]);
+    assert_eq!(bounded.transitions(gossip, late), [(SyncMode::Bounded, bounded.from)]);
     // The way back keeps what has begun in bounded mode.
     let back = bounded.next(SyncMode::Gossip, NOW.plus(SECOND));
-    let late = back.from.plus(NOTICE);
-    assert_eq!(back.steps(in_time, late), [(SyncMode::Gossip, late)]);
-    assert_eq!(in_time.followed_by(back, late).vouched, late);
+    let late = back.from.plus(SWITCH_DELAY);
+    assert_eq!(back.transitions(in_time, late), [(SyncMode::Gossip, late)]);
+    assert_eq!(in_time.after_switch(back, late).vouched, late);
 }
 
 #[test]
@@ -141,13 +141,13 @@ fn a_joiner_learns_of_the_bounded_windows_before_the_mode_that_it_hears_of() {
     let bounded = ModeVersion::configured(SyncMode::Gossip).next(SyncMode::Bounded, NOW);
     let back = bounded.next(SyncMode::Gossip, NOW.plus(20 * SECOND));
     let local = back.next(SyncMode::Local, NOW.plus(30 * SECOND));
-    for heard in [back, local] {
+    for received in [back, local] {
         let mut joiner = Node::new();
         let is_bounded = |node: &Node| [0, 10, 20, 30].map(|s| node.is_bounded(0, NOW.plus(s * SECOND)));
         assert_eq!(is_bounded(&joiner), [false; 4]);
-        joiner.adopt(heard, NOW.plus(22 * SECOND));
+        joiner.adopt(received, NOW.plus(22 * SECOND));
         // Of windows that start at 0, 10, 20 and 30 s; bounded mode held from 5 to 25 s.
-        assert_eq!(is_bounded(&joiner), [false, true, true, false], "{heard:?}");
+        assert_eq!(is_bounded(&joiner), [false, true, true, false], "{received:?}");
     }
 }
 
@@ -155,14 +155,14 @@ fn a_joiner_learns_of_the_bounded_windows_before_the_mode_that_it_hears_of() {
 /// vouched for bounded mode decides so; and where all that were known vouched for a window, so that they may
 /// have taken shares of it, nobody who comes to know a mode later decides it otherwise.
 #[test]
-fn a_window_that_all_vouch_for_is_bounded_for_whoever_comes_to_know() {
+fn a_window_that_all_nodes_committed_to_is_bounded_on_late_nodes() {
     let mut shared_windows = 0;
     for seed in 0..300 {
         let mut rng = SmallRng::seed_from_u64(seed);
         let mut nodes = vec![Node::new(), Node::new()];
         nodes
             .iter_mut()
-            .for_each(|node| (node.is_known, node.has_heard) = (true, true));
+            .for_each(|node| (node.is_known, node.knows_mode) = (true, true));
         let mut shared = BTreeSet::new();
         let mut now = NOW;
         for _ in 0..60 {
@@ -170,19 +170,19 @@ fn a_window_that_all_vouch_for_is_bounded_for_whoever_comes_to_know() {
             let (one, other) = (rng.random_range(0..nodes.len()), rng.random_range(0..nodes.len()));
             match rng.random_range(0..10) {
                 0 if nodes.len() < 6 => nodes.push(Node::new()),
-                1 if nodes[one].has_heard => {
+                1 if nodes[one].knows_mode => {
                     let mode = [SyncMode::Local, SyncMode::Gossip, SyncMode::Bounded][rng.random_range(0..3)];
-                    let known = nodes[one].said().set;
+                    let known = nodes[one].announcement().set;
                     let next = known.next(mode, now);
                     if next != known {
                         nodes[one].adopt(next, now);
                     }
                 }
                 _ => {
-                    let heard = nodes[other].said().set;
-                    if nodes[other].is_known && heard.version > 0 && heard.supersedes(nodes[one].said().set) {
-                        nodes[one].adopt(heard, now);
-                        nodes[one].has_heard = true;
+                    let received = nodes[other].announcement().set;
+                    if nodes[other].is_known && received.version > 0 && received.supersedes(nodes[one].announcement().set) {
+                        nodes[one].adopt(received, now);
+                        nodes[one].knows_mode = true;
                     }
                     let meet = nodes[one].is_known || nodes[other].is_known;
                     nodes[one].is_known |= meet;
@@ -192,20 +192,20 @@ fn a_window_that_all_vouch_for_is_bounded_for_whoever_comes_to_know() {
             for (rule, seconds) in [0, 1].into_iter().zip(PERIODS) {
                 let start = UnixMillis(now.0 - now.0 % (seconds * 1_000));
                 let known = || nodes.iter().filter(|node| node.is_known);
-                if known().all(|node| node.vouches(start)) && shared.insert((rule, start)) {
+                if known().all(|node| node.is_committed(start)) && shared.insert((rule, start)) {
                     shared_windows += 1;
                 }
                 for node in &mut nodes {
                     let told = (seed, rule, start, now, &node.announced);
                     let is_bounded = node.is_bounded(rule, start);
-                    let comes_to_know = node.is_known && node.said().set.version > 0;
+                    let comes_to_know = node.is_known && node.announcement().set.version > 0;
                     let is_shared = comes_to_know && shared.contains(&(rule, start));
                     assert!(is_bounded || !is_shared, "shared: {told:?}");
                     if !is_bounded {
                         node.admitted.insert((rule, start));
                     }
                     let admitted = node.admitted.contains(&(rule, start));
-                    assert!(!admitted || !node.vouches(start), "vouched for: {told:?}");
+                    assert!(!admitted || !node.is_committed(start), "vouched for: {told:?}");
                 }
             }
         }
@@ -216,7 +216,7 @@ fn a_window_that_all_vouch_for_is_bounded_for_whoever_comes_to_know() {
 #[test]
 fn forged_and_malformed_modes_are_refused() {
     let highest = format!("{}:local", ModeVersion::VERSION_MAX);
-    let parsed: Announcement = highest.parse().unwrap();
+    let parsed: ModeAnnouncement = highest.parse().unwrap();
     assert_eq!(
         parsed.set.next(SyncMode::Gossip, NOW).version,
         ModeVersion::VERSION_MAX
@@ -239,6 +239,6 @@ fn forged_and_malformed_modes_are_refused() {
         "1:bounded:1:2:3:4:5",
         "1:bounded:1:2:3:4:5:6",
     ] {
-        assert_eq!(text.parse::<Announcement>(), Err(ModeError), "{text}");
+        assert_eq!(text.parse::<ModeAnnouncement>(), Err(ParseModeError), "{text}");
     }
 }

@@ -5,13 +5,13 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use weir_rules::{Companion, KeyHash, RowKey, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, KeyHash, RowKey, SyncMode, UnixMillis};
 
 use crate::table::CounterTable;
 use crate::table::storage::slot::Counts;
 
 /// Odd, so that each generation has its own key: 2³² divided by the golden ratio.
-const SPREAD: u32 = 0x9e37_79b9;
+const KEY_MULTIPLIER: u32 = 0x9e37_79b9;
 
 impl CounterTable {
     /// Converts between the key of a client and that of its current holds, in either direction.
@@ -34,13 +34,13 @@ impl CounterTable {
         };
         let key = toggle(toggle(holds.key, current), previous);
         let earlier = RowKey { key, ..*holds };
-        let policy = self.policies.of(holds.rule, holds.window);
+        let policy = self.policies.get(holds.rule, holds.window);
         let counts = Counts {
             lease: 0,
             ..self.counts_of(&earlier)
         };
         let held = counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode));
-        held.saturating_sub(self.refunded(&earlier))
+        held.saturating_sub(self.refunded_hits(&earlier))
     }
 
     fn generation(&self, holds: &RowKey) -> u64 {
@@ -53,19 +53,19 @@ impl CounterTable {
 
 #[expect(clippy::cast_possible_truncation, reason = "generations wrap around")]
 fn toggle(key: KeyHash, generation: u64) -> KeyHash {
-    xor_twice(key, (generation as u32).wrapping_mul(SPREAD))
+    xor_halves(key, (generation as u32).wrapping_mul(KEY_MULTIPLIER))
 }
 
 /// Returns the register of a row of any generation. Its key consists of the 96 bits that all generations share.
 #[expect(clippy::cast_possible_truncation, reason = "the low bits")]
 fn register_of(holds: &RowKey) -> RowKey {
     RowKey {
-        key: xor_twice(holds.key, holds.key.0 as u32),
-        ..holds.companion(Companion::Generation)
+        key: xor_halves(holds.key, holds.key.0 as u32),
+        ..holds.companion(CompanionKind::HoldGeneration)
     }
 }
 
 /// Changes the bits that choose a row's slot, and those that choose its index bucket.
-fn xor_twice(key: KeyHash, bits: u32) -> KeyHash {
+fn xor_halves(key: KeyHash, bits: u32) -> KeyHash {
     KeyHash(key.0 ^ (u128::from(bits) << 64 | u128::from(bits)))
 }

@@ -9,25 +9,25 @@ mod resets;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use weir_rules::{Companion, RowKey, RuleId, SyncMode, UnixMillis};
+use weir_rules::{CompanionKind, RowKey, RuleId, SyncMode, UnixMillis};
 
 use super::counter_table::CounterTable;
-use super::schedule::{Policy, Role};
-use super::storage::group::Claim;
-use super::storage::register_format::Classes;
+use super::schedule::{Policy, RowRole};
+use super::storage::group::GroupSource;
+use super::storage::register_format::ClassesInUse;
 use super::storage::slot::{Counts, OWN_MAX};
 use super::view::RowRef;
 
 /// The companions that may exist. A node without any skips the lookups.
 #[derive(Default)]
-pub(super) struct CompanionUse {
+pub(super) struct CompanionsInUse {
     pub(super) has_refunds: AtomicBool,
     /// The latest end of a window with a generation.
     pub(super) generations_until: AtomicU64,
     /// The latest end of a window with a stated limit.
     stated_limits_until: AtomicU64,
-    pub(super) ban_classes: Classes,
-    pub(super) level_classes: Classes,
+    pub(super) ban_classes: ClassesInUse,
+    pub(super) level_classes: ClassesInUse,
 }
 
 impl Counts {
@@ -51,17 +51,17 @@ impl CounterTable {
     }
 
     /// Returns the sum of the peers' counts of a row, including the count that it has inherited or would inherit.
-    pub(crate) fn peers_of(&self, key: &RowKey) -> u64 {
+    pub(crate) fn peer_hits(&self, key: &RowKey) -> u64 {
         self.counts_of(key).peers.max(0).cast_unsigned()
     }
 
     /// Returns the part of the hits of a row that was refunded.
-    pub(crate) fn refunded(&self, key: &RowKey) -> u64 {
+    pub(crate) fn refunded_hits(&self, key: &RowKey) -> u64 {
         if !self.is_refundable(key.rule) {
             return 0;
         }
-        let refunds = self.counts_of(&key.companion(Companion::Refunds));
-        match self.policies.of(key.rule, key.window) {
+        let refunds = self.counts_of(&key.companion(CompanionKind::Refunds));
+        match self.policies.get(key.rule, key.window) {
             Some(Policy { mode, .. }) if mode != SyncMode::Bounded && refunds.total() > 0 => {
                 // A refund can arrive before the hits that it returns.
                 refunds.total_in(mode).min(self.counts_of(key).total_in(mode))
@@ -72,35 +72,35 @@ impl CounterTable {
 
     /// Returns whether the rows of `rule` have refunds, and can count beyond their limit.
     pub(crate) fn is_refundable(&self, rule: RuleId) -> bool {
-        matches!(self.special_role(rule), Some(Role::Refundable | Role::Holds(_)))
+        matches!(self.refund_role(rule), Some(RowRole::Refundable | RowRole::Holds(_)))
     }
 
     /// Returns whether requests obtain leases for the rows of `rule`.
     pub(crate) fn is_leased(&self, rule: RuleId) -> bool {
         match rule.companion_kind() {
-            Some(kind) => kind == Companion::Holds,
-            None => self.special_role(rule) != Some(Role::Settled),
+            Some(kind) => kind == CompanionKind::Holds,
+            None => self.refund_role(rule) != Some(RowRole::Settled),
         }
     }
 
     /// Returns the role of `rule`, unless no rule has refunds.
-    fn special_role(&self, rule: RuleId) -> Option<Role> {
+    fn refund_role(&self, rule: RuleId) -> Option<RowRole> {
         let has_refunds = self.companions.has_refunds.load(Relaxed);
         has_refunds.then(|| self.policies.role(rule)).flatten()
     }
 
     /// Returns the costs that responses have reported and the holds of the previous generation, if `key` is a row of holds.
-    pub(crate) fn settled(&self, key: &RowKey) -> u64 {
-        let Some(Role::Holds(rule)) = self.special_role(key.rule) else {
+    pub(crate) fn settled_hits(&self, key: &RowKey) -> u64 {
+        let Some(RowRole::Holds(rule)) = self.refund_role(key.rule) else {
             return 0;
         };
-        let policy = self.policies.of(rule, key.window);
-        let counts = self.counts_of(&self.costs_of(key, rule));
+        let policy = self.policies.get(rule, key.window);
+        let counts = self.counts_of(&self.cost_row(key, rule));
         counts.total_in(policy.map_or(SyncMode::Local, |policy| policy.mode)) + self.earlier_holds(key)
     }
 
     /// Returns the row of the limit `rule` that belongs to the current `holds`.
-    fn costs_of(&self, holds: &RowKey, rule: RuleId) -> RowKey {
+    fn cost_row(&self, holds: &RowKey, rule: RuleId) -> RowKey {
         RowKey {
             rule,
             window: holds.window,
@@ -110,58 +110,58 @@ impl CounterTable {
 
     /// Returns the rows of the holds, the costs and the refunds of a client, if `key` is one of the last two.
     pub(crate) fn settlement_rows(&self, key: &RowKey) -> Option<[RowKey; 3]> {
-        let holds = match self.special_role(key.rule)? {
-            Role::Settled => {
-                let holds = key.companion(Companion::Holds);
+        let holds = match self.refund_role(key.rule)? {
+            RowRole::Settled => {
+                let holds = key.companion(CompanionKind::Holds);
                 RowKey {
                     key: self.toggle_generation(&holds),
                     ..holds
                 }
             }
-            Role::Companion(rule) if key.rule.companion_kind() == Some(Companion::Refunds) => {
+            RowRole::Companion(rule) if key.rule.companion_kind() == Some(CompanionKind::Refunds) => {
                 RowKey { rule, ..*key }
             }
             _ => return None,
         };
-        let Role::Holds(rule) = self.special_role(holds.rule)? else {
+        let RowRole::Holds(rule) = self.refund_role(holds.rule)? else {
             return None;
         };
         Some([
             holds,
-            self.costs_of(&holds, rule),
-            holds.companion(Companion::Refunds),
+            self.cost_row(&holds, rule),
+            holds.companion(CompanionKind::Refunds),
         ])
     }
 
     /// Returns the most that the row of `key` may count, if `available` hits of the limit belong to its window.
     pub(crate) fn room(&self, key: &RowKey, available: u64) -> u64 {
         // A response counts its cost before it refunds its hold, so this order never misses both.
-        let refunded = self.refunded(key);
+        let refunded = self.refunded_hits(key);
         (available + refunded)
-            .saturating_sub(self.settled(key))
+            .saturating_sub(self.settled_hits(key))
             .min(OWN_MAX)
     }
 
     /// Returns the hits that count against the limit, if the row of `key` has this `total`.
-    pub(crate) fn net(&self, key: &RowKey, total: u64) -> u64 {
-        total.saturating_sub(self.refunded(key)) + self.settled(key)
+    pub(crate) fn net_hits(&self, key: &RowKey, total: u64) -> u64 {
+        total.saturating_sub(self.refunded_hits(key)) + self.settled_hits(key)
     }
 
     /// Returns the row that a companion row belongs to.
     pub(crate) fn parent(&self, companion: &RowKey) -> Option<RowKey> {
         match self.policies.role(companion.rule)? {
-            Role::Companion(rule) => Some(RowKey { rule, ..*companion }),
-            Role::Holds(rule) => Some(self.costs_of(companion, rule)),
-            Role::Plain | Role::Refundable | Role::Settled => None,
+            RowRole::Companion(rule) => Some(RowKey { rule, ..*companion }),
+            RowRole::Holds(rule) => Some(self.cost_row(companion, rule)),
+            RowRole::Plain | RowRole::Refundable | RowRole::Settled => None,
         }
     }
 
     /// Returns the policy to audit a row by; `None` if it holds other numbers than admitted hits.
-    pub(crate) fn audited_by(&self, key: &RowKey) -> Option<Policy> {
+    pub(crate) fn audit_policy(&self, key: &RowKey) -> Option<Policy> {
         let is_audited = !key.rule.is_companion()
             && !self.is_refundable(key.rule)
-            && !self.policies.is(key.rule, |schedule| schedule.varies);
-        self.decided_by(key.rule, key.window).filter(|_| is_audited)
+            && !self.policies.matches(key.rule, |schedule| schedule.has_key_limits);
+        self.loosest_policy(key.rule, key.window).filter(|_| is_audited)
     }
 
     /// Returns whether a window that lasts until `time` or longer may have a stated limit.
@@ -174,7 +174,7 @@ impl CounterTable {
         if !self.has_stated_limits(key.window.end) {
             return None;
         }
-        let stated = self.counts_of(&key.companion(Companion::StatedLimit));
+        let stated = self.counts_of(&key.companion(CompanionKind::RequestLimit));
         stated.total().checked_sub(1)
     }
 
@@ -185,27 +185,27 @@ impl CounterTable {
         self.companions
             .stated_limits_until
             .fetch_max(key.window.end.0, Relaxed);
-        if let Some(row) = self.local_row(&key.companion(Companion::StatedLimit), now) {
+        if let Some(row) = self.request_row(&key.companion(CompanionKind::RequestLimit), now) {
             // The peers' word can fall, and is not replicated.
             self.replace_peers(row, limit.map_or(0, |limit| limit.saturating_add(1)));
         }
     }
 
     /// Records the `limit` that a request applies to a row whose limit varies, so that leases and pushes use it.
-    pub(crate) fn note_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
-        let usual = self.policies.of(key.rule, key.window).map(|policy| policy.limit);
+    pub(crate) fn record_limit(&self, key: &RowKey, limit: u64, now: UnixMillis) {
+        let usual = self.policies.get(key.rule, key.window).map(|policy| policy.limit);
         self.set_stated_limit(key, Some(limit).filter(|limit| usual != Some(*limit)), now);
     }
 
     /// Returns whether the usage of `rule` is reported.
     pub(crate) fn is_reported(&self, rule: RuleId) -> bool {
-        rule.companion_kind() == Some(Companion::Metered)
-            || self.policies.is(rule, |schedule| schedule.reported.is_some())
+        rule.companion_kind() == Some(CompanionKind::Metered)
+            || self.policies.matches(rule, |schedule| schedule.report_period.is_some())
     }
 
     /// Adds `hits` to a row regardless of its limit. Returns the row, unless the table has no room for it.
     pub(crate) fn add(&self, key: &RowKey, hits: u64, now: UnixMillis) -> Option<RowRef> {
-        let row = self.local_row(key, now)?;
+        let row = self.request_row(key, now)?;
         self.consume(row, hits);
         Some(row)
     }
@@ -216,13 +216,13 @@ impl CounterTable {
             .rows
             .group_of(row)
             .and_then(|group| group.rule.companion_kind());
-        kind.is_some_and(Companion::is_register)
+        kind.is_some_and(CompanionKind::is_register)
     }
 
     /// Returns whether `row` is neither a register nor bounded.
     pub(crate) fn is_plain_sum(&self, row: RowRef) -> bool {
         self.rows.group_of(row).is_some_and(|group| {
-            !group.is_bounded() && !group.rule.companion_kind().is_some_and(Companion::is_register)
+            !group.is_bounded() && !group.rule.companion_kind().is_some_and(CompanionKind::is_register)
         })
     }
 
@@ -235,28 +235,28 @@ impl CounterTable {
 
     /// Raises a register. Returns false if the table has no room for it.
     pub(crate) fn raise_register(&self, key: &RowKey, value: u64, now: UnixMillis) -> bool {
-        let row = self.local_row(key, now);
+        let row = self.request_row(key, now);
         row.inspect(|row| self.restore_own(*row, value)).is_some()
     }
 
     /// Returns the number of rows that share the rule and the window of `key`.
-    pub(crate) fn rows_like(&self, key: &RowKey) -> u32 {
+    pub(crate) fn group_len(&self, key: &RowKey) -> u32 {
         self.find_group(key.rule, key.window)
             .map_or(0, |group| group.len())
     }
 
-    pub(crate) fn ban_classes(&self) -> &Classes {
+    pub(crate) fn ban_classes(&self) -> &ClassesInUse {
         &self.companions.ban_classes
     }
 
-    pub(crate) fn level_classes(&self) -> &Classes {
+    pub(crate) fn level_classes(&self) -> &ClassesInUse {
         &self.companions.level_classes
     }
 
     /// Returns the row of `key`, creating it if necessary. `now` may be the start of a long request.
-    fn local_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
-        let now = now.max(self.last_told().min(key.window.end));
-        let group = self.group(key.rule, key.window, Claim::Request, now)?;
+    fn request_row(&self, key: &RowKey, now: UnixMillis) -> Option<RowRef> {
+        let now = now.max(self.last_time().min(key.window.end));
+        let group = self.group(key.rule, key.window, GroupSource::Request, now)?;
         self.row_for(&group, group.fingerprint(key.key), now)
     }
 }

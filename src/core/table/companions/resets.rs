@@ -2,14 +2,14 @@
 
 use weir_rules::{Hits, KeyHash, Limit, RowKey, RuleId, SyncMode, UnixMillis, Window};
 
-use crate::lease::window::participants::Lead;
-use crate::table::{Ask, Claim, CounterTable, Offer, TableFull, Taking};
+use crate::lease::window::participants::LeaseScope;
+use crate::table::{RowRequest, GroupSource, CounterTable, AdmitResult, TableFull, CountMode};
 
 impl CounterTable {
     /// What the client of `key` counts under in `window` of `rule`: another key once it was reset.
     #[inline]
-    pub(crate) fn present_key(&self, rule: RuleId, window: Window, key: KeyHash) -> KeyHash {
-        if self.rows.resets().may_concern(key) {
+    pub(crate) fn current_key(&self, rule: RuleId, window: Window, key: KeyHash) -> KeyHash {
+        if self.rows.resets().may_contain(key) {
             self.look_up_key(rule, window, key)
         } else {
             key
@@ -19,16 +19,16 @@ impl CounterTable {
     #[cold]
     fn look_up_key(&self, rule: RuleId, window: Window, key: KeyHash) -> KeyHash {
         // Rights to it were dealt out once, by its first key; a node may hear of that late.
-        let policy = self.policies.of(rule, window);
+        let policy = self.policies.get(rule, window);
         if policy.is_some_and(|policy| policy.mode == SyncMode::Bounded) {
             return key;
         }
-        key.after_resets(self.resets(rule, window, key))
+        key.after_resets(self.reset_count(rule, window, key))
     }
 
     /// How often the client of `key` is known to have been reset in `window` of `rule`.
-    pub(crate) fn resets(&self, rule: RuleId, window: Window, key: KeyHash) -> u64 {
-        if !self.rows.resets().may_concern(key) {
+    pub(crate) fn reset_count(&self, rule: RuleId, window: Window, key: KeyHash) -> u64 {
+        if !self.rows.resets().may_contain(key) {
             return 0;
         }
         let row = self.find(&rule.resets_of(key, window));
@@ -44,26 +44,26 @@ impl CounterTable {
     ///
     /// # Errors
     /// [`TableFull`] when there is no room for those that do not exist yet.
-    pub(crate) fn count_resets(&self, rows: &[RowKey], now: UnixMillis) -> Result<(), TableFull> {
+    pub(crate) fn record_resets(&self, rows: &[RowKey], now: UnixMillis) -> Result<(), TableFull> {
         let new = rows.iter().filter(|row| self.find(row).is_none()).count();
         if !self.rows.resets().has_room_for(new) {
             return Err(TableFull);
         }
-        rows.iter().try_for_each(|row| self.count_reset(row, now))
+        rows.iter().try_for_each(|row| self.record_reset(row, now))
     }
 
-    fn count_reset(&self, row: &RowKey, now: UnixMillis) -> Result<(), TableFull> {
-        let group = self.group(row.rule, row.window, Claim::Request, now);
+    fn record_reset(&self, row: &RowKey, now: UnixMillis) -> Result<(), TableFull> {
+        let group = self.group(row.rule, row.window, GroupSource::Request, now);
         let group = group.ok_or(TableFull)?;
-        let ask = Ask {
+        let request = RowRequest {
             fingerprint: group.fingerprint(row.key),
             hits: Hits::ONE,
             limit: Limit::MAX,
             mode: SyncMode::Local,
-            lead: Lead::FREE,
+            scope: LeaseScope::FREE,
         };
-        match self.offer(&group, &ask, Taking::Count, now) {
-            Ok((located, Offer::Taken(_))) => {
+        match self.admit(&group, &request, CountMode::Count, now) {
+            Ok((located, AdmitResult::Admitted(_))) => {
                 self.mark_changed(located.slot);
                 Ok(())
             }

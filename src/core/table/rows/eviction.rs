@@ -7,21 +7,21 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use smallvec::SmallVec;
-use weir_rules::{Companion, UnixMillis};
+use weir_rules::{CompanionKind, UnixMillis};
 
-use super::{ROUNDS_MAX, Rows};
+use super::{RETRIES_MAX, Rows};
 use crate::table::capacity_loss::CapacityLoss;
 use crate::table::storage::group::{Group, GroupGuard};
-use crate::table::storage::index::{Entry, Place};
-use crate::table::storage::slot::{Counts, State};
+use crate::table::storage::index::{IndexEntry, BucketPair};
+use crate::table::storage::slot::{Counts, SlotState};
 
 /// Slots sampled besides those of the key's own index buckets. In a full table four fifths of them have a row, and the
 /// smallest of 25 is among the smallest 3% at the median.
-const SAMPLE: u32 = 32;
+const SAMPLE_SLOTS: u32 = 32;
 
 /// A live row without reservations.
-pub(super) struct Inspected {
-    pub(super) state: State,
+pub(super) struct UnreservedRow {
+    pub(super) state: SlotState,
     pub(super) group: GroupGuard,
     counts: Counts,
 }
@@ -39,7 +39,7 @@ struct Candidate {
     is_new: bool,
     /// A request is known to wait for its lease, which an eviction would void.
     is_awaited: bool,
-    worth: u64,
+    priority: u64,
 }
 
 type Candidates = SmallVec<[Candidate; 48]>;
@@ -54,14 +54,14 @@ struct Victim {
 
 impl Rows {
     /// Obtains the right to one more row of `group` in a full table. Returns false if there is no room.
-    pub(super) fn make_room(&self, group: &Group, place: Place, now: UnixMillis) -> bool {
-        for _ in 0..ROUNDS_MAX {
-            let mut candidates = self.candidates(self.in_buckets(place), now);
+    pub(super) fn make_room(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
+        for _ in 0..RETRIES_MAX {
+            let mut candidates = self.candidates(self.bucket_slots(buckets), now);
             if candidates.iter().all(|row| row.is_current) {
                 candidates.extend(self.candidates(self.sample(), now));
             }
             let victim = self.choose_unawaited(&mut candidates, group);
-            if victim.is_none_or(|victim| victim.is_protected) && self.draw_on_reserve(group) {
+            if victim.is_none_or(|victim| victim.is_protected) && self.take_reserve(group) {
                 return true;
             }
             match victim {
@@ -79,29 +79,29 @@ impl Rows {
     }
 
     /// Evicts a row of the index buckets of `place`, which are full. Returns false if none may be evicted.
-    pub(super) fn make_room_in_index(&self, group: &Group, place: Place, now: UnixMillis) -> bool {
-        let victim = self.choose_unawaited(&mut self.candidates(self.in_buckets(place), now), group);
+    pub(super) fn make_room_in_index(&self, group: &Group, buckets: BucketPair, now: UnixMillis) -> bool {
+        let victim = self.choose_unawaited(&mut self.candidates(self.bucket_slots(buckets), now), group);
         if let Some(victim) = victim
             && self.evict(victim.slot, now)
         {
-            self.give_up(victim.slot);
+            self.free_slot(victim.slot);
         }
         victim.is_some()
     }
 
     /// The reserve is an eighth of the capacity. A group may take from it while it is smaller than the rest, so no
     /// group exhausts it (dynamic thresholds, Choudhury and Hahne 1998).
-    fn draw_on_reserve(&self, group: &Group) -> bool {
+    fn take_reserve(&self, group: &Group) -> bool {
         let most = self.rows_max + self.rows_max / 8;
         let one_more = |live: u32| (live + group.len() <= most).then_some(live + 1);
         self.live.fetch_update(Relaxed, Relaxed, one_more).is_ok()
     }
 
     /// Asks the watcher only for a victim, because that takes a lock.
-    fn choose_unawaited(&self, candidates: &mut [Candidate], newcomer: &Group) -> Option<Victim> {
+    fn choose_unawaited(&self, candidates: &mut [Candidate], new_group: &Group) -> Option<Victim> {
         loop {
-            let victim = self.choose(candidates, newcomer)?;
-            let row = self.reference(victim.slot, self.slots[victim.slot].state());
+            let victim = self.choose(candidates, new_group)?;
+            let row = self.row_ref(victim.slot, self.slots[victim.slot].state());
             let unmarked = candidates
                 .iter_mut()
                 .find(|one| one.slot == victim.slot && !one.is_awaited);
@@ -112,17 +112,17 @@ impl Rows {
         }
     }
 
-    fn choose(&self, candidates: &[Candidate], newcomer: &Group) -> Option<Victim> {
+    fn choose(&self, candidates: &[Candidate], new_group: &Group) -> Option<Victim> {
         let current = candidates.iter().filter(|row| row.is_current);
-        let largest = current.map(|row| row.group_rows).fold(newcomer.len(), u32::max);
+        let largest = current.map(|row| row.group_rows).fold(new_group.len(), u32::max);
         let is_small = |rows: u32| rows <= largest / 2;
         // Pinned rows never give room back, so they may not displace the last quarter of the table.
-        let may_displace = !newcomer.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
+        let may_displace = !new_group.is_bounded() || pinned_rows(candidates) < self.rows_max / 4 * 3;
         let allowed = |row: &&Candidate| !row.is_current || may_displace && !row.is_pinned;
         let is_protected = |row: &Candidate| row.is_current && is_small(row.group_rows);
         let rank = |row: &&Candidate| {
-            let is_foreign = is_protected(row) && row.group != newcomer.index();
-            let is_ban = row.worth == u64::MAX;
+            let is_foreign = is_protected(row) && row.group != new_group.index();
+            let is_ban = row.priority == u64::MAX;
             (
                 row.is_current,
                 is_ban,
@@ -130,7 +130,7 @@ impl Rows {
                 is_foreign,
                 row.is_awaited,
                 row.is_new,
-                row.worth,
+                row.priority,
             )
         };
         candidates
@@ -143,25 +143,25 @@ impl Rows {
             })
     }
 
-    fn in_buckets(&self, place: Place) -> impl Iterator<Item = u32> + '_ {
-        let entries = self.index.entries(place).map(|(_, entry)| entry);
+    fn bucket_slots(&self, buckets: BucketPair) -> impl Iterator<Item = u32> + '_ {
+        let entries = self.index.entries(buckets).map(|(_, entry)| entry);
         entries
             .filter(|entry| !entry.is_vacant() && !entry.is_pending())
-            .map(Entry::slot)
+            .map(IndexEntry::slot)
     }
 
     fn sample(&self) -> impl Iterator<Item = u32> + use<> {
         let used = self.slots.in_use();
-        let start = self.sample_cursor.fetch_add(SAMPLE, Relaxed);
-        (0..SAMPLE.min(used)).map(move |step| start.wrapping_add(step) % used)
+        let start = self.sample_cursor.fetch_add(SAMPLE_SLOTS, Relaxed);
+        (0..SAMPLE_SLOTS.min(used)).map(move |step| start.wrapping_add(step) % used)
     }
 
     fn candidates(&self, slots: impl Iterator<Item = u32>, now: UnixMillis) -> Candidates {
         let evictions = self.evicted();
         let candidate = |slot: u32| {
-            let Inspected { group, counts, .. } = self.inspect(slot)?;
-            let (group_rows, is_current) = (group.len(), group.until() > now);
-            let age = self.slots[slot].evictions_since_birth(evictions);
+            let UnreservedRow { group, counts, .. } = self.inspect(slot)?;
+            let (group_rows, is_current) = (group.len(), group.expiry() > now);
+            let age = self.slots[slot].evictions_since_insert(evictions);
             Some(Candidate {
                 slot,
                 group: group.index(),
@@ -170,37 +170,37 @@ impl Rows {
                 is_pinned: is_current && group.is_bounded(),
                 is_new: age.is_some_and(|age| age < group_rows / 4),
                 is_awaited: false,
-                worth: group.worth(counts, now),
+                priority: group.priority(counts, now),
             })
         };
         slots.filter_map(candidate).collect()
     }
 
     /// Returns the row in `slot`, unless there is none or a decision holds a reservation in it.
-    pub(super) fn inspect(&self, slot: u32) -> Option<Inspected> {
+    pub(super) fn inspect(&self, slot: u32) -> Option<UnreservedRow> {
         let row = &self.slots[slot];
         let state = row.state();
         if !state.is_live() || state.pending() > 0 {
             return None;
         }
         let counts = row.counts(state);
-        let group = self.groups.at(row.group()).filter(|_| row.still(state))?;
-        Some(Inspected { state, group, counts })
+        let group = self.groups.at(row.group()).filter(|_| row.still_holds(state))?;
+        Some(UnreservedRow { state, group, counts })
     }
 
     /// Evicts the row in `slot`, and leaves the slot to the caller. Returns false if the row has changed meanwhile.
     fn evict(&self, slot: u32, now: UnixMillis) -> bool {
-        let Some(Inspected { state, group, counts }) = self.inspect(slot) else {
+        let Some(UnreservedRow { state, group, counts }) = self.inspect(slot) else {
             return false;
         };
-        let is_current = group.until() > now;
+        let is_current = group.expiry() > now;
         if is_current && group.is_bounded() || !self.remove(slot, state, &group, is_current) {
             return false;
         }
         self.evicted.fetch_add(1, Relaxed);
         if is_current {
             self.losses.add(CapacityLoss::CounterEvicted, 1);
-            if group.rule.companion_kind() == Some(Companion::Level) && group.worth(counts, now) > 0 {
+            if group.rule.companion_kind() == Some(CompanionKind::BucketLevel) && group.priority(counts, now) > 0 {
                 self.levels_evicted.fetch_add(1, Relaxed);
             }
         }

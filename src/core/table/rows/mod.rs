@@ -1,7 +1,7 @@
 //! The rows: finding, making and evicting them.
 //!
 //! Owns which slot has which row, and that a group is there while it has rows. Whoever makes a row is handed it before
-//! it lives ([`Newborn`]), since what it begins with is not decided here.
+//! it lives ([`PendingRow`]), since what it begins with is not decided here.
 //!
 //! # Why a key never has two live rows
 //! A thread that makes a row enters it in the index as *pending*, then scans the key's buckets for
@@ -24,9 +24,9 @@
 //! # Why a row never gets its share twice
 //! A row that had rights is removed only once its window has ended: a group is marked bounded before any of
 //! its rows has rights, and whoever removes a row of it looks at the mark after it read the state that it
-//! then seals. Before the seal, the end of its window is noted (`rights_end`), and no row of a window that
+//! then seals. Before the seal, the end of its window is noted (`token_cutoff`), and no row of a window that
 //! ended by then is given rights: as with an evicted count, a newcomer whose scan found no entry reads the note
-//! after it was made. All that gives rights asks [`Rows::may_have_rights`] first.
+//! after it was made. All that gives rights asks [`Rows::may_have_tokens`] first.
 
 mod eviction;
 mod reset_filter;
@@ -38,31 +38,31 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::capacity_loss::{CapacityLoss, CapacityLosses};
-use super::storage::changed_list::Changed;
+use super::storage::changed_list::ChangedList;
 use super::storage::group::{Group, GroupGuard, Groups};
-use super::storage::index::{Index, Place, Position};
-use super::storage::slot::{Ask, Counts, Offer, Slot, State, Taking};
-use super::storage::slot_array::Slots;
+use super::storage::index::{Index, BucketPair, EntryPosition};
+use super::storage::slot::{RowRequest, Counts, AdmitResult, Slot, SlotState, CountMode};
+use super::storage::slot_array::SlotArray;
 use super::view::{RowRef, RowWatcher};
-use eviction::Inspected;
-use reset_filter::Resets;
+use eviction::UnreservedRow;
+use reset_filter::ResetFilter;
 
 /// Every row of the table.
 pub(super) struct Rows {
-    slots: Slots,
+    slots: SlotArray,
     index: Index,
     groups: Groups,
-    changed: Changed,
-    resets: Resets,
+    changed: ChangedList,
+    resets: ResetFilter,
     pub(super) watcher: Arc<dyn RowWatcher>,
     /// Rows that live or are being made.
     live: AtomicU32,
     rows_max: u32,
     /// Rows of windows that ended by this instant are given no rights.
-    rights_end: AtomicU64,
-    /// Rows of windows that ended in between are kept: see [`Rows::keep_ended`].
-    kept_from: AtomicU64,
-    kept_to: AtomicU64,
+    token_cutoff: AtomicU64,
+    /// Rows of windows that ended in between are kept: see [`Rows::retain_ended`].
+    retained_from: AtomicU64,
+    retained_to: AtomicU64,
     evicted: AtomicU64,
     levels_evicted: AtomicU64,
     losses: CapacityLosses,
@@ -72,14 +72,14 @@ pub(super) struct Rows {
 
 /// A live row, as it was when it was found.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Located {
+pub(crate) struct LocatedRow {
     pub(crate) slot: u32,
     pub(crate) created: bool,
 }
 
 /// Why no row was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum InsertError {
     /// The group ended and was closed: resolve it anew.
     GroupClosed,
     /// No room, and nothing that may be evicted.
@@ -87,7 +87,7 @@ pub(crate) enum Refusal {
 }
 
 /// Rounds of a race that others win before a newcomer is refused.
-const ROUNDS_MAX: u32 = 64;
+const RETRIES_MAX: u32 = 64;
 /// Most rows of a table: what an index entry can name, with a bit to spare.
 const ROWS_MAX: u32 = 1 << 29;
 
@@ -96,17 +96,17 @@ impl Rows {
     pub(super) fn new(rows: u32, watcher: Arc<dyn RowWatcher>) -> Self {
         let rows = rows.clamp(64, ROWS_MAX);
         Self {
-            slots: Slots::new(rows),
+            slots: SlotArray::new(rows),
             index: Index::new(rows),
             groups: Groups::new(),
-            changed: Changed::new(),
-            resets: Resets::new(rows),
+            changed: ChangedList::new(),
+            resets: ResetFilter::new(rows),
             watcher,
             live: AtomicU32::new(0),
             rows_max: rows,
-            rights_end: AtomicU64::new(0),
-            kept_from: AtomicU64::new(0),
-            kept_to: AtomicU64::new(0),
+            token_cutoff: AtomicU64::new(0),
+            retained_from: AtomicU64::new(0),
+            retained_to: AtomicU64::new(0),
             evicted: AtomicU64::new(0),
             levels_evicted: AtomicU64::new(0),
             losses: CapacityLosses::default(),
@@ -119,36 +119,36 @@ impl Rows {
 
     /// The live row of `fingerprint`.
     #[inline]
-    pub(super) fn locate(&self, fingerprint: u128) -> Option<(u32, State)> {
+    pub(super) fn locate(&self, fingerprint: u128) -> Option<(u32, SlotState)> {
         let [home, second_home] = self.slots.homes(fingerprint);
         // Five rows of six are in the first home, and all but a few of the others in the second. Fetched with
         // the first, it costs them no second wait.
         self.slots.prefetch(second_home);
         self.slots.at_home(home, fingerprint).or_else(|| {
             // For the others and for new keys.
-            self.index.prefetch(self.index.place(fingerprint));
+            self.index.prefetch(self.index.buckets_of(fingerprint));
             self.slots
                 .at_home(second_home, fingerprint)
-                .or_else(|| self.look_up(fingerprint))
+                .or_else(|| self.locate_in_index(fingerprint))
         })
     }
 
     /// [`Rows::locate`] for a row that is not at home.
-    fn look_up(&self, fingerprint: u128) -> Option<(u32, State)> {
-        let place = self.index.place(fingerprint);
+    fn locate_in_index(&self, fingerprint: u128) -> Option<(u32, SlotState)> {
+        let buckets = self.index.buckets_of(fingerprint);
         let mut backoff = Backoff::default();
         loop {
-            match self.probe(place, fingerprint) {
-                Probe::Live(slot, state) => return Some((slot, state)),
-                Probe::Absent => return None,
-                Probe::Busy => backoff.wait(),
+            match self.probe(buckets, fingerprint) {
+                ProbeResult::Live(slot, state) => return Some((slot, state)),
+                ProbeResult::Absent => return None,
+                ProbeResult::Busy => backoff.wait(),
             }
         }
     }
 
     #[inline]
-    fn probe(&self, place: Place, fingerprint: u128) -> Probe {
-        for (_, entry) in self.index.candidates(place) {
+    fn probe(&self, buckets: BucketPair, fingerprint: u128) -> ProbeResult {
+        for (_, entry) in self.index.candidates(buckets) {
             let slot = &self.slots[entry.slot()];
             let state = slot.state();
             if !slot.matches(fingerprint) {
@@ -156,11 +156,11 @@ impl Rows {
             }
             // Pending, or sealed and about to be cleared.
             if entry.is_pending() || !state.is_live() {
-                return Probe::Busy;
+                return ProbeResult::Busy;
             }
-            return Probe::Live(entry.slot(), state);
+            return ProbeResult::Live(entry.slot(), state);
         }
-        Probe::Absent
+        ProbeResult::Absent
     }
 
     /// Begins to fetch what a look for the row of `fingerprint` reads first.
@@ -180,7 +180,7 @@ impl Rows {
     pub(super) fn find_with_counts(&self, fingerprint: u128) -> Option<(RowRef, Counts)> {
         while let Some((slot, state)) = self.locate(fingerprint) {
             let counts = self.slots[slot].counts(state);
-            if let Some(row) = self.reference(slot, state) {
+            if let Some(row) = self.row_ref(slot, state) {
                 return Some((row, counts));
             }
         }
@@ -188,13 +188,13 @@ impl Rows {
     }
 
     /// The reference to the row that `state` was read from, if it still is the tenant of `slot`.
-    fn reference(&self, slot: u32, state: State) -> Option<RowRef> {
+    fn row_ref(&self, slot: u32, state: SlotState) -> Option<RowRef> {
         let row = &self.slots[slot];
         let epoch = row.epoch();
-        row.still(state).then_some(RowRef { slot, epoch })
+        row.still_holds(state).then_some(RowRef { slot, epoch })
     }
 
-    fn tenant(&self, row: RowRef) -> Option<(&Slot, State)> {
+    fn resolve(&self, row: RowRef) -> Option<(&Slot, SlotState)> {
         let slot = self.slots.get(row.slot)?;
         let state = slot.state();
         (state.is_live() && slot.epoch() == row.epoch).then_some((slot, state))
@@ -204,10 +204,10 @@ impl Rows {
 
     /// Offers hits to the row of `ask`; `None` when there is none.
     #[inline(always)]
-    pub(super) fn offer(&self, ask: &Ask, taking: Taking) -> Option<(u32, Offer)> {
-        let (slot, _) = self.locate(ask.fingerprint)?;
-        let offer = self.slots[slot].offer(ask, taking);
-        (offer != Offer::Gone).then_some((slot, offer))
+    pub(super) fn admit(&self, request: &RowRequest, counting: CountMode) -> Option<(u32, AdmitResult)> {
+        let (slot, _) = self.locate(request.fingerprint)?;
+        let result = self.slots[slot].admit(request, counting);
+        (result != AdmitResult::Gone).then_some((slot, result))
     }
 
     /// The slot of a row that was found, made or is held.
@@ -224,23 +224,23 @@ impl Rows {
 
     /// The slot of `row` while that lives.
     pub(super) fn slot_of(&self, row: RowRef) -> Option<&Slot> {
-        self.tenant(row).map(|(slot, _)| slot)
+        self.resolve(row).map(|(slot, _)| slot)
     }
 
     /// The row in `slot`, if it is that of `fingerprint`.
-    pub(super) fn reference_at(&self, slot: u32, fingerprint: u128) -> Option<RowRef> {
+    pub(super) fn row_ref_at(&self, slot: u32, fingerprint: u128) -> Option<RowRef> {
         let row = &self.slots[slot];
-        let reference = self.reference(slot, row.state());
+        let reference = self.row_ref(slot, row.state());
         reference.filter(|_| row.matches(fingerprint))
     }
 
     /// Everything that is known of `row`.
-    pub(super) fn read(&self, row: RowRef) -> Option<Reading> {
-        let (slot, state) = self.tenant(row)?;
+    pub(super) fn read(&self, row: RowRef) -> Option<RowSnapshot> {
+        let (slot, state) = self.resolve(row)?;
         let (counts, fingerprint) = (slot.counts(state), slot.fingerprint());
         let group = self.groups.at(slot.group());
-        let is_same = slot.still(state);
-        group.filter(|_| is_same).map(|group| Reading {
+        let is_same = slot.still_holds(state);
+        group.filter(|_| is_same).map(|group| RowSnapshot {
             key: group.key_of(fingerprint),
             group,
             counts,
@@ -249,17 +249,17 @@ impl Rows {
 
     /// The group of `row`.
     pub(super) fn group_of(&self, row: RowRef) -> Option<GroupGuard> {
-        let (slot, state) = self.tenant(row)?;
+        let (slot, state) = self.resolve(row)?;
         let group = self.groups.at(slot.group());
-        group.filter(|_| slot.still(state))
+        group.filter(|_| slot.still_holds(state))
     }
 
     /// Calls `visit` for the live rows in `slots` slots from `from` on, and returns where to go on; `None` at the end.
-    pub(super) fn for_live_in(&self, from: u32, slots: u32, mut visit: impl FnMut(RowRef)) -> Option<u32> {
+    pub(super) fn visit_range(&self, from: u32, slots: u32, mut visit: impl FnMut(RowRef)) -> Option<u32> {
         let end = self.slots.in_use();
         let to = from.saturating_add(slots).min(end);
         for slot in from..to {
-            if let Some(row) = self.reference(slot, self.slots[slot].state()) {
+            if let Some(row) = self.row_ref(slot, self.slots[slot].state()) {
                 visit(row);
             }
         }
@@ -273,7 +273,7 @@ impl Rows {
 
     /// Which clients were reset.
     #[inline]
-    pub(super) fn resets(&self) -> &Resets {
+    pub(super) fn resets(&self) -> &ResetFilter {
         &self.resets
     }
 
@@ -323,7 +323,7 @@ impl Rows {
     /// Takes one out of the list.
     pub(super) fn take_changed(&self) -> Option<RowRef> {
         while let Some(slot) = self.changed.pop(&self.slots) {
-            let row = self.reference(slot, self.slots[slot].state());
+            let row = self.row_ref(slot, self.slots[slot].state());
             // Its row is gone: whoever makes the next one there announces it anew.
             if row.is_some() {
                 return row;
@@ -335,16 +335,16 @@ impl Rows {
     // Rights: what is said of them at the head of this file.
 
     /// Whether rows of `group` may be given rights: none that had any can be gone. Keeps them from now on.
-    pub(super) fn may_have_rights(&self, group: &Group) -> bool {
+    pub(super) fn may_have_tokens(&self, group: &Group) -> bool {
         group.mark_bounded();
-        group.window.end.0 > self.rights_end.load(SeqCst)
+        group.window.end.0 > self.token_cutoff.load(SeqCst)
     }
 
     /// Raises what `row` may consume to `to`, unless its window is over.
     pub(super) fn raise_allowance(&self, row: RowRef, to: u64) {
         if let Some(slot) = self.slot_of(row)
             && let Some(group) = self.group_of(row)
-            && self.may_have_rights(&group)
+            && self.may_have_tokens(&group)
         {
             slot.raise_allowance(row.epoch, to);
         }
@@ -355,60 +355,60 @@ impl Rows {
     /// The live row of `fingerprint`, which was not there a moment ago, or a new one of `group`. `now` says which
     /// windows have ended.
     #[cold]
-    pub(super) fn make<'a>(
+    pub(super) fn insert<'a>(
         &'a self,
         group: &'a Group,
         fingerprint: u128,
         now: UnixMillis,
-    ) -> Result<Made<'a>, Refusal> {
+    ) -> Result<Insertion<'a>, InsertError> {
         if group.counts_resets() && !self.resets.has_room_for_peers() {
-            self.losses.add(CapacityLoss::CounterRefused, 1);
-            return Err(Refusal::Full);
+            self.losses.add(CapacityLoss::CounterRejected, 1);
+            return Err(InsertError::Full);
         }
-        let place = self.index.place(fingerprint);
-        for _ in 0..ROUNDS_MAX {
+        let buckets = self.index.buckets_of(fingerprint);
+        for _ in 0..RETRIES_MAX {
             if let Some((slot, _)) = self.locate(fingerprint) {
-                return Ok(Made::Found(slot));
+                return Ok(Insertion::Found(slot));
             }
-            if !group.admit_row() {
-                return Err(Refusal::GroupClosed);
+            if !group.reserve_row() {
+                return Err(InsertError::GroupClosed);
             }
-            let Some(slot) = self.obtain(group, fingerprint, place, now) else {
-                group.drop_row();
+            let Some(slot) = self.allocate_slot(group, fingerprint, buckets, now) else {
+                group.release_row();
                 break;
             };
-            self.slots[slot].furnish(fingerprint, group.index());
-            let position = self.enter(group, place, slot, now);
+            self.slots[slot].prepare(fingerprint, group.index());
+            let position = self.add_to_index(group, buckets, slot, now);
             if let Some(position) = position
-                && self.outlives_twins(place, fingerprint, position)
+                && self.wins_insert_race(buckets, fingerprint, position)
             {
-                return Ok(Made::New(Newborn {
+                return Ok(Insertion::New(PendingRow {
                     rows: self,
                     group,
                     key: group.key_of(fingerprint),
                     slot,
-                    place,
+                    buckets,
                     position,
                 }));
             }
             if let Some(position) = position {
                 self.index.clear(position);
             }
-            self.give_up(slot);
-            group.drop_row();
+            self.free_slot(slot);
+            group.release_row();
             if position.is_none() {
                 break;
             }
         }
-        self.losses.add(CapacityLoss::CounterRefused, 1);
-        Err(Refusal::Full)
+        self.losses.add(CapacityLoss::CounterRejected, 1);
+        Err(InsertError::Full)
     }
 
     /// Whether the pending entry at `mine` may be confirmed: see the head of this file.
-    fn outlives_twins(&self, place: Place, fingerprint: u128, mine: Position) -> bool {
+    fn wins_insert_race(&self, buckets: BucketPair, fingerprint: u128, mine: EntryPosition) -> bool {
         let mut backoff = Backoff::default();
         'scan: loop {
-            for (position, entry) in self.index.candidates(place) {
+            for (position, entry) in self.index.candidates(buckets) {
                 if position == mine {
                     continue;
                 }
@@ -428,12 +428,12 @@ impl Rows {
     }
 
     /// A slot for a new row, as near its home as can be. At the bound of rows one is evicted for it.
-    fn obtain(&self, group: &Group, fingerprint: u128, place: Place, now: UnixMillis) -> Option<u32> {
+    fn allocate_slot(&self, group: &Group, fingerprint: u128, buckets: BucketPair, now: UnixMillis) -> Option<u32> {
         let one_more = |live: u32| (live < self.rows_max).then(|| live + 1);
         let counted = self.live.fetch_update(Relaxed, Relaxed, one_more);
         match counted {
-            Ok(live) => self.slots.widen(live),
-            Err(_) if self.make_room(group, place, now) => {}
+            Ok(live) => self.slots.grow_range(live),
+            Err(_) if self.make_room(group, buckets, now) => {}
             Err(_) => return None,
         }
         let Some(slot) = self.slots.take_near(fingerprint) else {
@@ -441,22 +441,22 @@ impl Rows {
             return None;
         };
         if counted.is_err() {
-            self.slots[slot].note_birth(self.evicted());
+            self.slots[slot].record_insert(self.evicted());
         }
         Some(slot)
     }
 
     /// Makes the slot of no row vacant.
-    fn give_up(&self, slot: u32) {
+    fn free_slot(&self, slot: u32) {
         self.slots[slot].vacate();
         self.live.fetch_sub(1, Relaxed);
     }
 
     /// Enters `slot`, evicting a row of its buckets where both are full.
-    fn enter(&self, group: &Group, place: Place, slot: u32, now: UnixMillis) -> Option<Position> {
-        for _ in 0..ROUNDS_MAX {
-            let position = self.index.enter(place, slot);
-            if position.is_some() || !self.make_room_in_index(group, place, now) {
+    fn add_to_index(&self, group: &Group, buckets: BucketPair, slot: u32, now: UnixMillis) -> Option<EntryPosition> {
+        for _ in 0..RETRIES_MAX {
+            let position = self.index.insert(buckets, slot);
+            if position.is_some() || !self.make_room_in_index(group, buckets, now) {
                 return position;
             }
         }
@@ -464,22 +464,22 @@ impl Rows {
     }
 
     /// Ends the tenancy of `slot` known by `state`, of a row of `group`; false when it changed meanwhile.
-    /// The slot is the caller's then, to [`Rows::give_up`].
-    fn remove(&self, slot: u32, state: State, group: &Group, keeps_count: bool) -> bool {
+    /// The slot is the caller's then, to [`Rows::free_slot`].
+    fn remove(&self, slot: u32, state: SlotState, group: &Group, keeps_count: bool) -> bool {
         let row = &self.slots[slot];
         let fingerprint = row.fingerprint();
-        let place = self.index.place(fingerprint);
+        let buckets = self.index.buckets_of(fingerprint);
         // Found between reading `state` and the seal, which fails unless the tenancy spans both: so it is
         // this row's entry, and confirmed, and nobody but whoever seals the row clears it.
-        let Some(position) = self.index.position_of(place, slot) else {
+        let Some(position) = self.index.position_of(buckets, slot) else {
             return false;
         };
         let counts = row.counts(state);
         if group.is_bounded() {
             // Rows of this window may be gone that had rights.
-            self.rights_end.fetch_max(group.window.end.0, SeqCst);
+            self.token_cutoff.fetch_max(group.window.end.0, SeqCst);
         }
-        if !row.seal(state) {
+        if !row.mark_dead(state) {
             return false;
         }
         if keeps_count && !group.record_evicted(fingerprint, counts) {
@@ -489,35 +489,35 @@ impl Rows {
             self.resets.remove(group.key_of(fingerprint));
         }
         self.index.clear(position);
-        group.drop_row();
+        group.release_row();
         true
     }
 
     /// Forgets `row`. One that a decision is just counting in stays.
     pub(super) fn forget(&self, row: RowRef) {
-        while let Some((slot, state)) = self.tenant(row) {
+        while let Some((slot, state)) = self.resolve(row) {
             let group = self.groups.at(slot.group());
-            if state.pending() > 0 || !slot.still(state) {
+            if state.pending() > 0 || !slot.still_holds(state) {
                 return;
             }
             let Some(group) = group else { return };
             if self.remove(row.slot, state, &group, false) {
-                self.give_up(row.slot);
+                self.free_slot(row.slot);
                 return;
             }
         }
     }
 
     /// Sweeps leave rows of windows that ended within `ends` alone, and of no others. They are the first to make room.
-    pub(super) fn keep_ended(&self, ends: Option<Window>) {
+    pub(super) fn retain_ended(&self, ends: Option<Window>) {
         let (from, to) = ends.map_or((0, 0), |ends| (ends.start.0, ends.end.0));
-        self.kept_from.store(from, SeqCst);
-        self.kept_to.store(to, SeqCst);
+        self.retained_from.store(from, SeqCst);
+        self.retained_to.store(to, SeqCst);
     }
 
     /// Whether sweeps leave rows of windows that ended at `end` alone.
-    pub(super) fn keeps_ended(&self, end: UnixMillis) -> bool {
-        (self.kept_from.load(SeqCst)..self.kept_to.load(SeqCst)).contains(&end.0)
+    pub(super) fn retains_ended(&self, end: UnixMillis) -> bool {
+        (self.retained_from.load(SeqCst)..self.retained_to.load(SeqCst)).contains(&end.0)
     }
 
     /// Forgets rows among the next `slots_max` slots whose windows ended by `ended_before`. Returns
@@ -528,12 +528,12 @@ impl Rows {
         let start = self.sweep_cursor.fetch_add(steps, Relaxed);
         let mut swept = 0;
         for index in (0..steps).map(|step| start.wrapping_add(step) % used) {
-            if let Some(Inspected { state, group, .. }) = self.inspect(index)
-                && group.until() <= ended_before
-                && !self.keeps_ended(group.until())
+            if let Some(UnreservedRow { state, group, .. }) = self.inspect(index)
+                && group.expiry() <= ended_before
+                && !self.retains_ended(group.expiry())
                 && self.remove(index, state, &group, false)
             {
-                self.give_up(index);
+                self.free_slot(index);
                 swept += 1;
             }
         }
@@ -541,27 +541,27 @@ impl Rows {
     }
 }
 
-/// What [`Rows::make`] came to.
-pub(super) enum Made<'a> {
+/// What [`Rows::insert`] came to.
+pub(super) enum Insertion<'a> {
     /// Another thread was quicker: the slot of its row.
     Found(u32),
-    New(Newborn<'a>),
+    New(PendingRow<'a>),
 }
 
 /// A new row before its life: nobody can find it, and whoever looks for its key waits until it lives.
 #[must_use = "others wait for it"]
-pub(super) struct Newborn<'a> {
+pub(super) struct PendingRow<'a> {
     rows: &'a Rows,
     pub(super) group: &'a Group,
     pub(super) key: KeyHash,
     slot: u32,
-    place: Place,
-    position: Position,
+    buckets: BucketPair,
+    position: EntryPosition,
 }
 
-impl Newborn<'_> {
+impl PendingRow<'_> {
     /// Brings it to life, with the counts that its group says and the rights of `allowance`.
-    pub(super) fn live(self, allowance: Option<u64>) -> RowRef {
+    pub(super) fn activate(self, allowance: Option<u64>) -> RowRef {
         let slot = &self.rows.slots[self.slot];
         let row = RowRef {
             slot: self.slot,
@@ -570,25 +570,25 @@ impl Newborn<'_> {
         if self.group.counts_resets() {
             self.rows.resets.add(self.key);
         }
-        let inherited = self.group.inherited(slot.fingerprint());
-        slot.publish(Counts {
+        let inherited = self.group.inherited_counts(slot.fingerprint());
+        slot.activate(Counts {
             allowance: allowance.unwrap_or(0),
             ..inherited
         });
-        self.rows.index.confirm(self.position, self.place, self.slot);
+        self.rows.index.confirm(self.position, self.buckets, self.slot);
         row
     }
 }
 
 /// A row at one moment.
-pub(super) struct Reading {
+pub(super) struct RowSnapshot {
     pub(super) group: GroupGuard,
     pub(super) key: KeyHash,
     pub(super) counts: Counts,
 }
 
-enum Probe {
-    Live(u32, State),
+enum ProbeResult {
+    Live(u32, SlotState),
     Busy,
     Absent,
 }

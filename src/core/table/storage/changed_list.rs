@@ -7,45 +7,45 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release, SeqCst};
 use std::sync::{Mutex, PoisonError};
 
-use super::slot_array::Slots;
+use super::slot_array::SlotArray;
 
-/// Values of a link: not in the list, last of the list, or the slot of that index + [`FIRST`].
-const OUT: u32 = 0;
+/// Values of a link: not in the list, last of the list, or the slot of that index + [`INDEX_OFFSET`].
+const UNLINKED: u32 = 0;
 const END: u32 = 1;
-const FIRST: u32 = 2;
+const INDEX_OFFSET: u32 = 2;
 
-pub(crate) struct Changed {
+pub(crate) struct ChangedList {
     /// What was pushed since the gossip thread last emptied it.
-    pushed: AtomicU32,
+    pushed_head: AtomicU32,
     /// What the gossip thread is handing out. Only takers lock it, never a request thread.
-    taken: Mutex<u32>,
+    draining_head: Mutex<u32>,
 }
 
-impl Changed {
+impl ChangedList {
     pub(crate) fn new() -> Self {
         Self {
-            pushed: AtomicU32::new(END),
-            taken: Mutex::new(END),
+            pushed_head: AtomicU32::new(END),
+            draining_head: Mutex::new(END),
         }
     }
 
     /// Puts `index` in the list unless it is there.
     ///
-    /// No change is lost: the caller changes `state` and then reads the link; [`Changed::pop`] unlinks
+    /// No change is lost: the caller changes `state` and then reads the link; [`ChangedList::pop`] unlinks
     /// and its caller then reads `state`. All four are SeqCst, so either the link is seen as out, and
     /// the slot is pushed again, or the taker sees the change.
     #[inline]
-    pub(crate) fn push(&self, slots: &Slots, index: u32) {
+    pub(crate) fn push(&self, slots: &SlotArray, index: u32) {
         let link = slots[index].next_changed();
-        if link.load(SeqCst) != OUT || link.compare_exchange(OUT, END, SeqCst, Relaxed).is_err() {
+        if link.load(SeqCst) != UNLINKED || link.compare_exchange(UNLINKED, END, SeqCst, Relaxed).is_err() {
             return;
         }
-        let mut head = self.pushed.load(Relaxed);
+        let mut head = self.pushed_head.load(Relaxed);
         loop {
             link.store(head, Relaxed);
             match self
-                .pushed
-                .compare_exchange_weak(head, index + FIRST, Release, Relaxed)
+                .pushed_head
+                .compare_exchange_weak(head, index + INDEX_OFFSET, Release, Relaxed)
             {
                 Ok(_) => return,
                 Err(now) => head = now,
@@ -55,16 +55,16 @@ impl Changed {
 
     /// Takes one index out of the list. All that was pushed before the list was last emptied comes
     /// before anything later, so no row waits for ever behind busier ones.
-    pub(crate) fn pop(&self, slots: &Slots) -> Option<u32> {
+    pub(crate) fn pop(&self, slots: &SlotArray) -> Option<u32> {
         // Nothing in here panics while the list is half changed.
-        let mut taken = self.taken.lock().unwrap_or_else(PoisonError::into_inner);
-        if *taken == END {
-            *taken = self.pushed.swap(END, AcqRel);
+        let mut head = self.draining_head.lock().unwrap_or_else(PoisonError::into_inner);
+        if *head == END {
+            *head = self.pushed_head.swap(END, AcqRel);
         }
-        let index = taken.checked_sub(FIRST)?;
+        let index = head.checked_sub(INDEX_OFFSET)?;
         let link = slots[index].next_changed();
-        *taken = link.load(Acquire);
-        link.store(OUT, SeqCst);
+        *head = link.load(Acquire);
+        link.store(UNLINKED, SeqCst);
         Some(index)
     }
 }

@@ -48,7 +48,7 @@ impl EvictedCounts {
 
     /// Records the `count` of an evicted row. Returns false if its bucket overflowed.
     pub(crate) fn record(&self, fingerprint: u128, count: u64) -> bool {
-        let (bucket, tag) = self.place(fingerprint);
+        let (bucket, tag) = self.bucket_and_tag(fingerprint);
         let new = encode(count) << TAG_BITS | tag;
         loop {
             let entries = bucket.entries.iter().map(|word| (word.load(SeqCst), word));
@@ -68,7 +68,7 @@ impl EvictedCounts {
 
     /// Returns the count of the key's own entry; zero if it has none.
     pub(crate) fn recorded(&self, fingerprint: u128) -> u64 {
-        let (bucket, tag) = self.place(fingerprint);
+        let (bucket, tag) = self.bucket_and_tag(fingerprint);
         let entries = bucket.entries.iter().map(|word| word.load(SeqCst));
         let entry = entries.filter(|entry| has_tag(*entry, tag)).max();
         decode(entry.unwrap_or(0) >> TAG_BITS)
@@ -77,11 +77,11 @@ impl EvictedCounts {
     /// Returns at least the highest count that was ever recorded for the key.
     pub(crate) fn upper_bound(&self, fingerprint: u128) -> u64 {
         let recorded = self.recorded(fingerprint);
-        recorded.max(decode(self.place(fingerprint).0.floor.load(SeqCst)))
+        recorded.max(decode(self.bucket_and_tag(fingerprint).0.floor.load(SeqCst)))
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "parts of the fingerprint")]
-    fn place(&self, fingerprint: u128) -> (&Bucket, u32) {
+    fn bucket_and_tag(&self, fingerprint: u128) -> (&Bucket, u32) {
         let word = u64::from((fingerprint >> 64) as u32);
         let bucket = (word * self.buckets.len() as u64) >> 32;
         (

@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use crossbeam_queue::SegQueue;
-use weir_rules::{Companion, KeyHash, RuleId, UnixMillis, Window};
+use weir_rules::{CompanionKind, KeyHash, RuleId, UnixMillis, Window};
 
 use super::evicted_counts::EvictedCounts;
-use super::register_format::level_worth;
+use super::register_format::level_priority;
 use super::slot::{Counts, OWN_MAX};
 
 /// One (rule, window).
@@ -20,7 +20,7 @@ pub(crate) struct Group {
     pub(crate) rule: RuleId,
     pub(crate) window: Window,
     /// When its rows cease to matter: with their window, or where windows slide, with the next one.
-    until: AtomicU64,
+    expiry: AtomicU64,
     index: u32,
     salt: u128,
     /// Rows that are live or being made, or [`CLOSED`].
@@ -29,7 +29,7 @@ pub(crate) struct Group {
     evicted: OnceLock<EvictedCounts>,
     /// Its newest row was created in local mode.
     is_local: AtomicBool,
-    bounded: AtomicBool,
+    is_bounded: AtomicBool,
 }
 
 const CLOSED: u32 = u32::MAX;
@@ -39,23 +39,23 @@ impl Group {
         Self {
             rule,
             window,
-            until: AtomicU64::new(until.0),
+            expiry: AtomicU64::new(until.0),
             index,
             salt: weir_rules::table_salt(rule, window),
             rows: AtomicU32::new(0),
             evicted: OnceLock::new(),
             is_local: AtomicBool::new(false),
             // A reset is for as long as what it is about.
-            bounded: AtomicBool::new(rule == RuleId::RESETS),
+            is_bounded: AtomicBool::new(rule == RuleId::RESETS),
         }
     }
 
-    pub(crate) fn until(&self) -> UnixMillis {
-        UnixMillis(self.until.load(Relaxed))
+    pub(crate) fn expiry(&self) -> UnixMillis {
+        UnixMillis(self.expiry.load(Relaxed))
     }
 
-    pub(crate) fn keep_until(&self, until: UnixMillis) {
-        self.until.fetch_max(until.0, Relaxed);
+    pub(crate) fn extend_expiry(&self, until: UnixMillis) {
+        self.expiry.fetch_max(until.0, Relaxed);
     }
 
     /// What stands for `key` of this group in the table. Equal for equal rows only: the salts are
@@ -82,7 +82,7 @@ impl Group {
     ///
     /// Outside of local mode they count as hits of peers, which are never replicated. Every node inherits them, so as
     /// own hits they would count once per node.
-    pub(crate) fn inherited(&self, fingerprint: u128) -> Counts {
+    pub(crate) fn inherited_counts(&self, fingerprint: u128) -> Counts {
         let hits = self.evicted.get().map_or(0, |evicted| {
             // Holds and refunds only make sense as a pair, so they are never taken from other keys.
             if self.rule.is_companion() {
@@ -103,8 +103,8 @@ impl Group {
     /// Records the `counts` of an evicted row. Returns false if other keys may inherit them.
     pub(crate) fn record_evicted(&self, fingerprint: u128, counts: Counts) -> bool {
         let hits = match self.rule.companion_kind() {
-            None | Some(Companion::Holds | Companion::Refunds) if self.is_local.load(Relaxed) => counts.own,
-            None | Some(Companion::Holds | Companion::Refunds) => counts.total(),
+            None | Some(CompanionKind::Holds | CompanionKind::Refunds) if self.is_local.load(Relaxed) => counts.own,
+            None | Some(CompanionKind::Holds | CompanionKind::Refunds) => counts.total(),
             Some(_) => 0,
         };
         let evicted = || self.evicted.get_or_init(|| EvictedCounts::new(self.len()));
@@ -120,23 +120,23 @@ impl Group {
     /// Keeps the rows until the window ends, since some may have rights. Called before any has them.
     pub(crate) fn mark_bounded(&self) {
         if !self.is_bounded() {
-            self.bounded.store(true, SeqCst);
+            self.is_bounded.store(true, SeqCst);
         }
     }
 
     pub(crate) fn is_bounded(&self) -> bool {
-        self.bounded.load(SeqCst)
+        self.is_bounded.load(SeqCst)
     }
 
     /// Announces a row to come; false when the group is closed.
-    pub(crate) fn admit_row(&self) -> bool {
+    pub(crate) fn reserve_row(&self) -> bool {
         self.rows
             .fetch_update(AcqRel, Acquire, |rows| (rows < CLOSED - 1).then(|| rows + 1))
             .is_ok()
     }
 
     /// Takes back one announced or live row.
-    pub(crate) fn drop_row(&self) {
+    pub(crate) fn release_row(&self) {
         self.rows.fetch_sub(1, AcqRel);
     }
 
@@ -153,11 +153,11 @@ impl Group {
     }
 
     /// Returns the value of a row for eviction: the lowest goes first.
-    pub(crate) fn worth(&self, counts: Counts, now: UnixMillis) -> u64 {
+    pub(crate) fn priority(&self, counts: Counts, now: UnixMillis) -> u64 {
         match self.rule.companion_kind() {
-            Some(Companion::Ban | Companion::Lift | Companion::Generation) => u64::MAX,
-            Some(Companion::Level) => {
-                level_worth(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
+            Some(CompanionKind::Ban | CompanionKind::Unban | CompanionKind::HoldGeneration) => u64::MAX,
+            Some(CompanionKind::BucketLevel) => {
+                level_priority(self.window, counts.own.max(counts.peers.unsigned_abs()), now)
             }
             _ => counts.total(),
         }
@@ -186,7 +186,7 @@ impl Deref for GroupGuard {
 
 /// For whom a group is made. The last eighth of the groups is reserved for the decisions of this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum GroupSource {
     /// For a decision of this node.
     Request,
     /// For a row that a peer told of.
@@ -203,7 +203,7 @@ pub(crate) struct Groups {
     /// In chunks made on first use.
     by_index: Box<[OnceLock<Chunk>]>,
     free: SegQueue<u32>,
-    touched: AtomicU32,
+    next_index: AtomicU32,
     used: AtomicU32,
 }
 
@@ -211,15 +211,15 @@ pub(crate) struct Groups {
 pub(crate) const GROUPS_MAX: u32 = 1 << 15;
 /// A change copies one shard, so shards keep changes cheap where there are many rules.
 const SHARDS: usize = 64;
-const CHUNK: u32 = 256;
+const CHUNK_LEN: u32 = 256;
 
 impl Groups {
     pub(crate) fn new() -> Self {
         Self {
             shards: (0..SHARDS).map(|_| ArcSwap::default()).collect(),
-            by_index: (0..GROUPS_MAX / CHUNK).map(|_| OnceLock::new()).collect(),
+            by_index: (0..GROUPS_MAX / CHUNK_LEN).map(|_| OnceLock::new()).collect(),
             free: SegQueue::new(),
-            touched: AtomicU32::new(0),
+            next_index: AtomicU32::new(0),
             used: AtomicU32::new(0),
         }
     }
@@ -231,8 +231,8 @@ impl Groups {
     /// The group with this index. A caller that found the index in a live row, and finds that row live
     /// after this call, holds that row's group: while it has a row, a group is not closed.
     pub(crate) fn at(&self, index: u32) -> Option<GroupGuard> {
-        let chunk = self.by_index.get((index / CHUNK) as usize)?.get()?;
-        let group = chunk[(index % CHUNK) as usize].load();
+        let chunk = self.by_index.get((index / CHUNK_LEN) as usize)?.get()?;
+        let group = chunk[(index % CHUNK_LEN) as usize].load();
         group.is_some().then_some(GroupGuard(group))
     }
 
@@ -244,13 +244,13 @@ impl Groups {
             .cloned()
     }
 
-    /// The group of (rule, window), made if need be to matter `until` then. Groups of the same shard that ceased to
+    /// The group of (rule, window), made if need be to matter `expiry` then. Groups of the same shard that ceased to
     /// matter before `now` and have no rows left make room. `None` when there is none.
     pub(crate) fn find_or_insert(
         &self,
         rule: RuleId,
         (window, until): (Window, UnixMillis),
-        claim: Claim,
+        claim: GroupSource,
         now: UnixMillis,
     ) -> Option<Arc<Group>> {
         if let Some(group) = self.find(rule, window) {
@@ -270,7 +270,7 @@ impl Groups {
         match inserted {
             Ok(()) => Some(group),
             Err(other) => {
-                self.give_index(group.index);
+                self.release_index(group.index);
                 Some(other)
             }
         }
@@ -294,15 +294,15 @@ impl Groups {
     }
 
     fn purge_shard(&self, shard: &ArcSwap<Shard>, now: UnixMillis) {
-        let over = |group: &Group| group.is_closed() || (group.until() <= now && group.close());
-        if !shard.load().values().any(|group| over(group)) {
+        let is_expired = |group: &Group| group.is_closed() || (group.expiry() <= now && group.close());
+        if !shard.load().values().any(|group| is_expired(group)) {
             return;
         }
         let _ = self.edit_shard(shard, |current| {
             let (gone, kept): (Shard, Shard) = current
                 .iter()
                 .map(|(key, group)| (*key, Arc::clone(group)))
-                .partition(|(_, group)| over(group));
+                .partition(|(_, group)| is_expired(group));
             Ok((kept, gone.into_values().collect::<Vec<_>>()))
         });
     }
@@ -326,7 +326,7 @@ impl Groups {
             let (changed, gone) = change(&current)?;
             let previous = shard.compare_and_swap(&*current, Arc::new(changed));
             if Arc::ptr_eq(&previous, &current) {
-                gone.iter().for_each(|group| self.give_index(group.index));
+                gone.iter().for_each(|group| self.release_index(group.index));
                 return Ok(());
             }
         }
@@ -336,8 +336,8 @@ impl Groups {
         &self.shards[usize::try_from(rule.0 % SHARDS as u64).expect("below the number of shards")]
     }
 
-    fn take_index(&self, claim: Claim) -> Option<u32> {
-        let most = if claim == Claim::Peer {
+    fn take_index(&self, claim: GroupSource) -> Option<u32> {
+        let most = if claim == GroupSource::Peer {
             GROUPS_MAX / 8 * 7
         } else {
             GROUPS_MAX
@@ -347,11 +347,11 @@ impl Groups {
         // `used` counts who holds or is about to hold an index, so one is left; it may still be on its
         // way back to the queue.
         loop {
-            let fresh = |touched: u32| (touched < GROUPS_MAX).then(|| touched + 1);
+            let fresh = |next: u32| (next < GROUPS_MAX).then(|| next + 1);
             let index = self
                 .free
                 .pop()
-                .or_else(|| self.touched.fetch_update(AcqRel, Acquire, fresh).ok());
+                .or_else(|| self.next_index.fetch_update(AcqRel, Acquire, fresh).ok());
             if index.is_some() {
                 return index;
             }
@@ -360,12 +360,12 @@ impl Groups {
     }
 
     fn store_at(&self, index: u32, group: Option<Arc<Group>>) {
-        let chunk = self.by_index[(index / CHUNK) as usize]
-            .get_or_init(|| (0..CHUNK).map(|_| ArcSwapOption::empty()).collect());
-        chunk[(index % CHUNK) as usize].store(group);
+        let chunk = self.by_index[(index / CHUNK_LEN) as usize]
+            .get_or_init(|| (0..CHUNK_LEN).map(|_| ArcSwapOption::empty()).collect());
+        chunk[(index % CHUNK_LEN) as usize].store(group);
     }
 
-    fn give_index(&self, index: u32) {
+    fn release_index(&self, index: u32) {
         self.store_at(index, None);
         self.free.push(index);
         self.used.fetch_sub(1, AcqRel);

@@ -11,12 +11,12 @@ use super::slab::{Slab, Zeroable};
 
 /// An index entry: tag:32 | pending:1 | slot + 1:31. Zero is vacant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Entry(u64);
+pub(crate) struct IndexEntry(u64);
 
 const PENDING: u64 = 1 << 31;
 const SLOT_MASK: u64 = PENDING - 1;
 
-impl Entry {
+impl IndexEntry {
     fn new(tag: u32, slot: u32) -> Self {
         Self(u64::from(tag) << 32 | (u64::from(slot) + 1))
     }
@@ -53,14 +53,14 @@ unsafe impl Zeroable for Bucket {}
 
 /// Where a fingerprint may stand.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct BucketPair {
     buckets: [usize; 2],
     tag: u32,
 }
 
 /// Where an entry stands. The order of positions decides between twins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Position {
+pub(crate) struct EntryPosition {
     bucket: usize,
     way: usize,
 }
@@ -80,46 +80,46 @@ impl Index {
     }
 
     #[inline]
-    pub(crate) fn place(&self, fingerprint: u128) -> Place {
+    pub(crate) fn buckets_of(&self, fingerprint: u128) -> BucketPair {
         let mask = self.buckets.len() - 1;
         let first = fingerprint as u32 as usize & mask;
         let second = (fingerprint >> 32) as u32 as usize & mask;
-        Place {
+        BucketPair {
             buckets: [first, second],
             tag: (fingerprint >> 96) as u32,
         }
     }
 
-    /// Begins to fetch both buckets of `place`.
+    /// Begins to fetch both buckets of `buckets_of`.
     #[inline]
-    pub(crate) fn prefetch(&self, place: Place) {
-        place
+    pub(crate) fn prefetch(&self, pair: BucketPair) {
+        pair
             .buckets
             .into_iter()
             .for_each(|bucket| self.buckets.prefetch(bucket));
     }
 
-    /// The entries of `place` that carry its tag.
+    /// The entries of `buckets_of` that carry its tag.
     #[inline]
-    pub(crate) fn candidates(&self, place: Place) -> impl Iterator<Item = (Position, Entry)> + '_ {
-        self.entries(place)
-            .filter(move |(_, entry)| entry.tag() == place.tag && !entry.is_vacant())
+    pub(crate) fn candidates(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
+        self.entries(pair)
+            .filter(move |(_, entry)| entry.tag() == pair.tag && !entry.is_vacant())
     }
 
-    /// All entries that `place` could use, vacant ones too.
+    /// All entries that `buckets_of` could use, vacant ones too.
     #[inline]
-    pub(crate) fn entries(&self, place: Place) -> impl Iterator<Item = (Position, Entry)> + '_ {
-        place.buckets.into_iter().flat_map(move |bucket| {
+    pub(crate) fn entries(&self, pair: BucketPair) -> impl Iterator<Item = (EntryPosition, IndexEntry)> + '_ {
+        pair.buckets.into_iter().flat_map(move |bucket| {
             let entries = self.buckets[bucket].entries.iter().enumerate();
-            entries.map(move |(way, entry)| (Position { bucket, way }, Entry(entry.load(SeqCst))))
+            entries.map(move |(way, entry)| (EntryPosition { bucket, way }, IndexEntry(entry.load(SeqCst))))
         })
     }
 
     /// Enters `slot` as pending; `None` when both buckets are full.
-    pub(crate) fn enter(&self, place: Place, slot: u32) -> Option<Position> {
-        let entry = Entry::new(place.tag, slot).0 | PENDING;
+    pub(crate) fn insert(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
+        let entry = IndexEntry::new(pair.tag, slot).0 | PENDING;
         loop {
-            let position = self.vacancy(place)?;
+            let position = self.find_vacant(pair)?;
             // SeqCst: of two threads that enter the same fingerprint, one sees the other; see `rows.rs`.
             if self
                 .at(position)
@@ -132,29 +132,29 @@ impl Index {
     }
 
     /// Makes the entry at `position` visible to lookups.
-    pub(crate) fn confirm(&self, position: Position, place: Place, slot: u32) {
-        self.at(position).store(Entry::new(place.tag, slot).0, SeqCst);
+    pub(crate) fn confirm(&self, position: EntryPosition, pair: BucketPair, slot: u32) {
+        self.at(position).store(IndexEntry::new(pair.tag, slot).0, SeqCst);
     }
 
     /// Empties the entry at `position`, which must be this thread's to empty: its own pending one, or
     /// that of a row it sealed.
-    pub(crate) fn clear(&self, position: Position) {
+    pub(crate) fn clear(&self, position: EntryPosition) {
         self.at(position).store(0, Release);
     }
 
-    /// The position of the confirmed entry of `slot` among the candidates of `place`.
-    pub(crate) fn position_of(&self, place: Place, slot: u32) -> Option<Position> {
-        let wanted = Entry::new(place.tag, slot);
-        self.candidates(place)
+    /// The position of the confirmed entry of `slot` among the candidates of `buckets_of`.
+    pub(crate) fn position_of(&self, pair: BucketPair, slot: u32) -> Option<EntryPosition> {
+        let wanted = IndexEntry::new(pair.tag, slot);
+        self.candidates(pair)
             .find(|(_, entry)| *entry == wanted)
             .map(|(position, _)| position)
     }
 
     /// A vacant position: in the first bucket while that has room to spare, so that most lookups end in
     /// it, else in the emptier one.
-    fn vacancy(&self, place: Place) -> Option<Position> {
-        const SPARE: usize = 2;
-        let mut vacant = place.buckets.map(|bucket| {
+    fn find_vacant(&self, pair: BucketPair) -> Option<EntryPosition> {
+        const VACANT_MIN: usize = 2;
+        let mut vacant = pair.buckets.map(|bucket| {
             let entries = self.buckets[bucket].entries.iter();
             let mut ways = entries
                 .enumerate()
@@ -162,17 +162,17 @@ impl Index {
                 .map(|(way, _)| way);
             let first = ways.next();
             (
-                first.map(|way| Position { bucket, way }),
+                first.map(|way| EntryPosition { bucket, way }),
                 first.map_or(0, |_| 1 + ways.count()),
             )
         });
-        if vacant[0].1 <= SPARE && vacant[1].1 > vacant[0].1 {
+        if vacant[0].1 <= VACANT_MIN && vacant[1].1 > vacant[0].1 {
             vacant.swap(0, 1);
         }
         vacant[0].0.or(vacant[1].0)
     }
 
-    fn at(&self, position: Position) -> &AtomicU64 {
+    fn at(&self, position: EntryPosition) -> &AtomicU64 {
         &self.buckets[position.bucket].entries[position.way]
     }
 }

@@ -21,9 +21,9 @@ pub(crate) const EPOCH_BITS: u32 = 15;
 const LEVEL_RANKS: u64 = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Class(usize);
+pub(crate) struct LengthClass(usize);
 
-impl Class {
+impl LengthClass {
     pub(crate) fn covering(span: Duration) -> Self {
         let mut classes = (0..CLASSES).map(Self);
         let fits = |class: &Self| u128::from(class.millis()) >= span.as_millis();
@@ -47,12 +47,12 @@ impl Class {
 /// The time until which each class may hold registers of one kind. Readers search all of those, so a ban outlives a change of
 /// its duration, and a level a change of the burst.
 #[derive(Default)]
-pub(crate) struct Classes([AtomicU64; CLASSES]);
+pub(crate) struct ClassesInUse([AtomicU64; CLASSES]);
 
-impl Classes {
+impl ClassesInUse {
     /// Records that `window` has registers.
-    pub(crate) fn note(&self, window: Window) {
-        let class = Class::covering(window.end.since(window.start) / 2);
+    pub(crate) fn record(&self, window: Window) {
+        let class = LengthClass::covering(window.end.since(window.start) / 2);
         self.0[class.0].fetch_max(window.end.0, Relaxed);
     }
 
@@ -60,9 +60,9 @@ impl Classes {
         self.in_use(now).next().is_some()
     }
 
-    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = Class> {
+    pub(crate) fn in_use(&self, now: UnixMillis) -> impl Iterator<Item = LengthClass> {
         let in_use = (0..CLASSES).filter(move |class| self.0[*class].load(Relaxed) > now.0);
-        in_use.map(Class)
+        in_use.map(LengthClass)
     }
 
     pub(crate) fn windows(&self, now: UnixMillis) -> impl Iterator<Item = Window> {
@@ -75,12 +75,12 @@ impl Classes {
 }
 
 /// Returns the rank of a level for eviction, comparable to a small count: the emptier the bucket, the higher.
-pub(crate) fn level_worth(window: Window, value: u64, now: UnixMillis) -> u64 {
-    let refill = level_time(window, value).0.saturating_sub(now.0);
+pub(crate) fn level_priority(window: Window, value: u64, now: UnixMillis) -> u64 {
+    let refill = level_full_at(window, value).0.saturating_sub(now.0);
     (LEVEL_RANKS * refill).div_ceil(window.end.0 - window.start.0)
 }
 
-pub(crate) fn level_time(window: Window, value: u64) -> UnixMillis {
+pub(crate) fn level_full_at(window: Window, value: u64) -> UnixMillis {
     // At most 24 and 35 bits.
     UnixMillis(window.start.0 + (((value & TIME_MAX) * (window.end.0 - window.start.0)) >> TIME_BITS))
 }

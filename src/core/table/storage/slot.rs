@@ -35,17 +35,17 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 use weir_rules::{Hits, Limit, SyncMode};
 
 use super::slab::Zeroable;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 use crate::lease::window::size::{self, Lease};
 
 /// own:40 | pending:14 | tenancy:9 | live:1. Zero is a slot that never had a tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct State(u64);
+pub(crate) struct SlotState(u64);
 
 const OWN_SHIFT: u32 = 24;
 const PENDING_SHIFT: u32 = 10;
 const PENDING_MAX: u64 = 0x3fff;
-const TENANCY_MASK: u64 = 0x3ff;
+const LIVE_EPOCH_MASK: u64 = 0x3ff;
 const EPOCH_MASK: u32 = 0x1ff;
 const LIVE: u64 = 1;
 /// Most that a row can consume. Rights that go back and forth between replicas add to `own` each time, so
@@ -60,11 +60,11 @@ const _: () = assert!(
 /// Returns what `hits` add to `pending`. More than fits there reserves the whole row, which excludes all other decisions
 /// for as long as this one takes.
 #[inline]
-fn reserved(hits: Hits) -> u64 {
+fn reservation(hits: Hits) -> u64 {
     u64::from(hits.get()).min(PENDING_MAX)
 }
 
-impl State {
+impl SlotState {
     fn new(own: u64, epoch: u32) -> Self {
         Self(own << OWN_SHIFT | u64::from(epoch & EPOCH_MASK) << 1 | LIVE)
     }
@@ -87,20 +87,20 @@ impl State {
     }
 
     #[inline]
-    fn same_tenancy(self, other: Self) -> bool {
-        (self.0 ^ other.0) & TENANCY_MASK == 0
+    fn is_same_row(self, other: Self) -> bool {
+        (self.0 ^ other.0) & LIVE_EPOCH_MASK == 0
     }
 }
 
 /// What became of hits offered to a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Offer {
+pub(crate) enum AdmitResult {
     /// Counted or reserved; the counts include the hits.
-    Taken(Counts),
+    Admitted(Counts),
     /// They do not fit under the limit.
-    Refused(Counts),
+    Rejected(Counts),
     /// They fit the limit, but not the lease of this node.
-    Ahead,
+    NeedsLease,
     /// They would fit but for reservations of decisions that are still under way.
     Contended,
     /// The row is gone; look the key up again.
@@ -176,7 +176,7 @@ impl Counts {
 
     /// Rights left in bounded mode.
     #[inline]
-    pub(crate) fn rights(self) -> u64 {
+    pub(crate) fn tokens(self) -> u64 {
         self.allowance.saturating_sub(self.own)
     }
 
@@ -190,7 +190,7 @@ impl Counts {
 
 /// Whether offered hits are counted at once or only reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Taking {
+pub(crate) enum CountMode {
     /// Counted: the decision looks at this row alone.
     Count,
     /// Reserved, to be counted or given back once the decision's other rows have answered.
@@ -209,8 +209,8 @@ pub(crate) struct Slot {
     allowance: AtomicU64,
     group: AtomicU32,
     epoch: AtomicU32,
-    /// Zero while the slot has neither a tenant nor a thread that prepares it for one. See [`Slot::note_birth`].
-    taken: AtomicU32,
+    /// Zero while the slot has neither a tenant nor a thread that prepares it for one. See [`Slot::record_insert`].
+    claim: AtomicU32,
     /// The link of the list of changed rows; see `changed.rs`.
     next_changed: AtomicU32,
 }
@@ -225,8 +225,8 @@ unsafe impl Zeroable for Slot {}
 const LAST_HIT_SHIFT: u32 = 64 - OWN_SHIFT;
 pub(crate) const LAST_HIT_MAX: u64 = TAGGED_MAX >> LAST_HIT_SHIFT;
 
-/// Marks a number of evictions in `taken`.
-const BORN: u32 = 1 << 31;
+/// Marks a number of evictions in `claim`.
+const AFTER_EVICTION: u32 = 1 << 31;
 
 const TAG_SHIFT: u32 = 55;
 const TAGGED_MAX: u64 = (1 << TAG_SHIFT) - 1;
@@ -249,9 +249,9 @@ fn tagged(epoch: u32, count: u64) -> u64 {
 
 impl Slot {
     #[inline]
-    pub(crate) fn state(&self) -> State {
-        // SeqCst for the list of changed rows: see `Changed::push`.
-        State(self.state.load(SeqCst))
+    pub(crate) fn state(&self) -> SlotState {
+        // SeqCst for the list of changed rows: see `ChangedList::push`.
+        SlotState(self.state.load(SeqCst))
     }
 
     /// The link of the list of changed rows, for that list alone: no tenant has a part in it.
@@ -283,12 +283,12 @@ impl Slot {
 
     /// Whether the tenant known by `before` is still the tenant, and live: see rule 3 above.
     #[inline]
-    pub(crate) fn still(&self, before: State) -> bool {
-        before.is_live() && before.same_tenancy(self.state())
+    pub(crate) fn still_holds(&self, before: SlotState) -> bool {
+        before.is_live() && before.is_same_row(self.state())
     }
 
     #[inline]
-    pub(crate) fn counts(&self, state: State) -> Counts {
+    pub(crate) fn counts(&self, state: SlotState) -> Counts {
         // SeqCst for a lease that is lowered: see the head of this file.
         let word = self.allowance.load(SeqCst) & TAGGED_MAX;
         let allowance = allowance_in(word);
@@ -302,8 +302,8 @@ impl Slot {
     }
 
     /// Takes the slot if nobody has it.
-    pub(crate) fn take(&self) -> bool {
-        self.taken.load(Relaxed) == 0 && self.taken.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
+    pub(crate) fn try_claim(&self) -> bool {
+        self.claim.load(Relaxed) == 0 && self.claim.compare_exchange(0, 1, Acquire, Relaxed).is_ok()
     }
 
     /// Records that this thread took the slot in a full table, after so many `evictions`.
@@ -311,27 +311,27 @@ impl Slot {
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
     )]
-    pub(crate) fn note_birth(&self, evictions: u64) {
-        self.taken.store(evictions as u32 | BORN, Relaxed);
+    pub(crate) fn record_insert(&self, evictions: u64) {
+        self.claim.store(evictions as u32 | AFTER_EVICTION, Relaxed);
     }
 
-    /// Returns the evictions since [`Slot::note_birth`]; `None` if the table had room for the tenant.
+    /// Returns the evictions since [`Slot::record_insert`]; `None` if the table had room for the tenant.
     #[expect(
         clippy::cast_possible_truncation,
         reason = "ages are differences of the low bits"
     )]
-    pub(crate) fn evictions_since_birth(&self, evictions: u64) -> Option<u32> {
-        let birth = self.taken.load(Relaxed);
-        (birth & BORN != 0).then(|| (evictions as u32).wrapping_sub(birth) & !BORN)
+    pub(crate) fn evictions_since_insert(&self, evictions: u64) -> Option<u32> {
+        let inserted = self.claim.load(Relaxed);
+        (inserted & AFTER_EVICTION != 0).then(|| (evictions as u32).wrapping_sub(inserted) & !AFTER_EVICTION)
     }
 
     /// Lets others have the slot that this thread took or whose tenancy it ended.
     pub(crate) fn vacate(&self) {
-        self.taken.store(0, Release);
+        self.claim.store(0, Release);
     }
 
     /// Prepares a slot that this thread took for a new row. It stays dead.
-    pub(crate) fn furnish(&self, fingerprint: u128, group: u32) {
+    pub(crate) fn prepare(&self, fingerprint: u128, group: u32) {
         self.epoch
             .store(self.epoch.load(Relaxed).wrapping_add(1), Release);
         #[expect(clippy::cast_possible_truncation, reason = "the two halves")]
@@ -343,18 +343,18 @@ impl Slot {
     }
 
     /// Brings the furnished row to life with these counts.
-    pub(crate) fn publish(&self, first: Counts) {
+    pub(crate) fn activate(&self, first: Counts) {
         let epoch = self.epoch.load(Relaxed);
         self.peers.store(tagged(epoch, biased(first.peers)), Release);
         self.published.store(tagged(epoch, first.published), Release);
         self.allowance
             .store(tagged(epoch, first.allowance.min(OWN_MAX)), Release);
-        self.state.store(State::new(first.own, epoch).0, SeqCst);
+        self.state.store(SlotState::new(first.own, epoch).0, SeqCst);
     }
 
     /// Ends the tenancy known by `state`; false when anything changed, or a decision holds a
     /// reservation.
-    pub(crate) fn seal(&self, state: State) -> bool {
+    pub(crate) fn mark_dead(&self, state: SlotState) -> bool {
         state.is_live()
             && state.pending() == 0
             && self
@@ -368,22 +368,22 @@ impl Slot {
     /// then says that rights went to and fro: each grant adds to it. In gossip mode the hits must also fit
     /// the lease.
     #[inline(always)]
-    pub(crate) fn offer(&self, ask: &Ask, taking: Taking) -> Offer {
+    pub(crate) fn admit(&self, request: &RowRequest, counting: CountMode) -> AdmitResult {
         let mut state = self.state();
-        if !state.is_live() || !self.matches(ask.fingerprint) {
-            return Offer::Gone;
+        if !state.is_live() || !self.matches(request.fingerprint) {
+            return AdmitResult::Gone;
         }
-        let hits = u64::from(ask.hits.get());
+        let hits = u64::from(request.hits.get());
         loop {
             let mut counts = self.counts(state);
-            let (used, most) = match ask.mode {
+            let (used, most) = match request.mode {
                 SyncMode::Local => {
                     counts.peers = 0;
-                    (counts.own, ask.limit)
+                    (counts.own, request.limit)
                 }
                 SyncMode::Gossip => {
                     counts = counts.with_reported();
-                    (counts.total(), ask.limit)
+                    (counts.total(), request.limit)
                 }
                 SyncMode::Bounded => (counts.own, counts.allowance),
             };
@@ -391,33 +391,33 @@ impl Slot {
             // None of them comes near 2^63.
             if used + hits + pending > most || pending + hits > PENDING_MAX && pending > 0 {
                 return if used + hits <= most {
-                    Offer::Contended
-                } else if self.still(state) {
-                    Offer::Refused(counts)
+                    AdmitResult::Contended
+                } else if self.still_holds(state) {
+                    AdmitResult::Rejected(counts)
                 } else {
-                    Offer::Gone
+                    AdmitResult::Gone
                 };
             }
-            let nodes = ask.lead.of();
-            if ask.mode == SyncMode::Gossip
+            let nodes = request.scope.nodes();
+            if request.mode == SyncMode::Gossip
                 && nodes > 0
                 && !counts.is_far_from_limit(counts.own + pending + hits, most, nodes)
             {
                 let ceiling = counts.ceiling(most, nodes);
                 if counts.own + pending + hits > ceiling {
                     return if counts.own + hits <= ceiling {
-                        Offer::Contended
-                    } else if self.still(state) {
-                        Offer::Ahead
+                        AdmitResult::Contended
+                    } else if self.still_holds(state) {
+                        AdmitResult::NeedsLease
                     } else {
-                        Offer::Gone
+                        AdmitResult::Gone
                     };
                 }
             }
-            let added = if taking == Taking::Count {
+            let added = if counting == CountMode::Count {
                 hits << OWN_SHIFT
             } else {
-                reserved(ask.hits) << PENDING_SHIFT
+                reservation(request.hits) << PENDING_SHIFT
             };
             match self
                 .state
@@ -425,20 +425,20 @@ impl Slot {
             {
                 Ok(_) => {
                     counts.own += hits;
-                    return Offer::Taken(counts);
+                    return AdmitResult::Admitted(counts);
                 }
-                Err(now) if state.same_tenancy(State(now)) => state = State(now),
-                Err(_) => return Offer::Gone,
+                Err(now) if state.is_same_row(SlotState(now)) => state = SlotState(now),
+                Err(_) => return AdmitResult::Gone,
             }
         }
     }
 
-    /// Counts what was reserved by [`Taking::Reserve`]. The reservation kept the tenancy from ending.
+    /// Counts what was reserved by [`CountMode::Reserve`]. The reservation kept the tenancy from ending.
     #[inline]
     pub(crate) fn commit(&self, hits: Hits) -> Counts {
-        let (pending, hits) = (reserved(hits), u64::from(hits.get()));
+        let (pending, hits) = (reservation(hits), u64::from(hits.get()));
         // One addition moves the hits from `pending` to `own`, so nobody ever sees them twice or not.
-        let before = State(
+        let before = SlotState(
             self.state
                 .fetch_add((hits << OWN_SHIFT) - (pending << PENDING_SHIFT), SeqCst),
         );
@@ -450,12 +450,12 @@ impl Slot {
     /// Gives back what was reserved.
     #[inline]
     pub(crate) fn release(&self, hits: Hits) {
-        self.state.fetch_sub(reserved(hits) << PENDING_SHIFT, SeqCst);
+        self.state.fetch_sub(reservation(hits) << PENDING_SHIFT, SeqCst);
     }
 
     /// Gives away up to `want` of the rights that are left to the tenant of `epoch`, and returns how much;
     /// `None` when it is gone. Consumed before anybody is told, as if admitted.
-    pub(crate) fn give(&self, epoch: u32, want: u64) -> Option<u64> {
+    pub(crate) fn take_tokens(&self, epoch: u32, want: u64) -> Option<u64> {
         let mut state = self.state();
         if !state.is_live() || self.epoch() != epoch {
             return None;
@@ -468,12 +468,12 @@ impl Slot {
             let allowance = self.counts(state).allowance;
             let given = allowance.saturating_sub(consumed).min(want);
             if given == 0 {
-                return self.still(state).then_some(0);
+                return self.still_holds(state).then_some(0);
             }
             let next = state.0 + (given << OWN_SHIFT);
             match self.state.compare_exchange_weak(state.0, next, SeqCst, Acquire) {
                 Ok(_) => return Some(given),
-                Err(now) if state.same_tenancy(State(now)) => state = State(now),
+                Err(now) if state.is_same_row(SlotState(now)) => state = SlotState(now),
                 Err(_) => return None,
             }
         }
@@ -497,14 +497,14 @@ impl Slot {
             let next = state.0 + (more << OWN_SHIFT);
             match self.state.compare_exchange_weak(state.0, next, SeqCst, Acquire) {
                 Ok(_) => return,
-                Err(now) => state = State(now),
+                Err(now) => state = SlotState(now),
             }
         }
     }
 
     /// Raises the allowance of the tenant of `epoch`.
     pub(crate) fn raise_allowance(&self, epoch: u32, to: u64) {
-        update(&self.allowance, epoch, |word| {
+        update_tagged(&self.allowance, epoch, |word| {
             allowance_in(word).max(to.min(OWN_MAX))
         });
     }
@@ -512,7 +512,7 @@ impl Slot {
     /// Gives up the unused part of an explicit lease.
     pub(crate) fn revoke_lease(&self) {
         let (epoch, own) = (self.epoch(), self.state().own());
-        update(&self.allowance, epoch, |word| {
+        update_tagged(&self.allowance, epoch, |word| {
             if word & LEASED == 0 {
                 return word;
             }
@@ -525,30 +525,30 @@ impl Slot {
 
     /// Replaces the lease of the tenant of `epoch`.
     pub(crate) fn set_lease(&self, epoch: u32, lease: Lease) {
-        update(&self.allowance, epoch, |_| pack_lease(lease));
+        update_tagged(&self.allowance, epoch, |_| pack_lease(lease));
     }
 
     /// Replaces the peers' sum of the tenant of `epoch`, be it lower.
     pub(crate) fn replace_peers(&self, epoch: u32, sum: i64) {
-        update(&self.peers, epoch, |_| biased(sum));
+        update_tagged(&self.peers, epoch, |_| biased(sum));
     }
 
     /// Raises the peers' sum of the tenant known by `state` to `sum`.
     pub(crate) fn raise_peers(&self, epoch: u32, sum: u64) {
-        raise(&self.peers, epoch, biased(i64::try_from(sum).unwrap_or(i64::MAX)));
+        raise_tagged(&self.peers, epoch, biased(i64::try_from(sum).unwrap_or(i64::MAX)));
     }
 
     /// Adds `hits` to the peers' sum of the tenant of `epoch`.
     pub(crate) fn add_peers(&self, epoch: u32, hits: u64) {
         let hits = i64::try_from(hits).unwrap_or(i64::MAX);
-        update(&self.peers, epoch, |word| {
+        update_tagged(&self.peers, epoch, |word| {
             biased(unbiased(word).saturating_add(hits))
         });
     }
 
     /// Raises what was published of the tenant.
     pub(crate) fn raise_published(&self, epoch: u32, own: u64) {
-        update(&self.published, epoch, |word| {
+        update_tagged(&self.published, epoch, |word| {
             word.max(word & !OWN_MAX | own.min(OWN_MAX))
         });
     }
@@ -561,19 +561,19 @@ impl Slot {
     /// Raises the time of the last hit. If the row was just evicted, its successor may carry one hit more.
     pub(crate) fn raise_last_hit(&self, time: u64) {
         let time = time.min(LAST_HIT_MAX) << LAST_HIT_SHIFT;
-        update(&self.published, self.epoch(), |word| {
+        update_tagged(&self.published, self.epoch(), |word| {
             word.max(time | word & OWN_MAX)
         });
     }
 }
 
 /// A maximum that applies only while the word belongs to the tenancy of `epoch`.
-fn raise(word: &AtomicU64, epoch: u32, count: u64) {
-    update(word, epoch, |known| known.max(count));
+fn raise_tagged(word: &AtomicU64, epoch: u32, count: u64) {
+    update_tagged(word, epoch, |known| known.max(count));
 }
 
 /// Changes the value in a tagged word while that belongs to the tenancy of `epoch`.
-fn update(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
+fn update_tagged(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
     let changed = |known: u64| {
         let wanted = tagged(epoch, change(known & TAGGED_MAX));
         (known >> TAG_SHIFT == wanted >> TAG_SHIFT && known != wanted).then_some(wanted)
@@ -584,7 +584,7 @@ fn update(word: &AtomicU64, epoch: u32, change: impl Fn(u64) -> u64) {
 
 /// What a decision asks of one row.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ask {
+pub(crate) struct RowRequest {
     /// The row: [`super::group::Group::fingerprint`] of the key.
     pub(crate) fingerprint: u128,
     /// Hits wanted.
@@ -594,5 +594,5 @@ pub(crate) struct Ask {
     /// What the row may admit.
     pub(crate) mode: SyncMode,
     /// Whether leases apply, in gossip mode.
-    pub(crate) lead: Lead,
+    pub(crate) scope: LeaseScope,
 }

@@ -9,9 +9,9 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
 use super::slab::Slab;
-use super::slot::{Slot, State};
+use super::slot::{Slot, SlotState};
 
-pub(crate) struct Slots {
+pub(crate) struct SlotArray {
     slots: Slab<Slot>,
     /// Slots below this may have a tenant: a power of two up to `base`, or all of them. It grows with the
     /// number of rows, so that few rows touch few pages.
@@ -27,7 +27,7 @@ const RANGE_MIN: u32 = 2048;
 /// Slots tried for a vacant one. At most four fifths are taken: all of these are once in 10^12.
 const PROBES_MAX: u32 = 128;
 
-impl Slots {
+impl SlotArray {
     /// Slots for `rows` rows, of which there are at most 2^29.
     pub(crate) fn new(rows: u32) -> Self {
         // Four fifths full at the bound: rows find a slot near home, and a key costs 80 bytes of slots.
@@ -87,7 +87,7 @@ impl Slots {
 
     /// The live row of `fingerprint` if it is one of the two slots at `home`.
     #[inline]
-    pub(crate) fn at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, State)> {
+    pub(crate) fn at_home(&self, home: u32, fingerprint: u128) -> Option<(u32, SlotState)> {
         // All loads are issued before any answer is needed, so they miss the cache together. Which of the two
         // it is nobody can guess: chosen by a branch, that would be found out a cache miss too late.
         let rows = [home, home + 1].map(|slot| &self[slot]);
@@ -108,13 +108,13 @@ impl Slots {
         let scattered = (1..PROBES_MAX).map(|step| home.wrapping_add(step.wrapping_mul(stride)) % range);
         let homes = [home, home + 1, second_home, second_home + 1];
         let mut slots = homes.into_iter().chain(scattered);
-        slots.find(|slot| self[*slot].take())
+        slots.find(|slot| self[*slot].try_claim())
     }
 
     /// Spreads rows over more slots once `live` of them take half of those in use. Rows made before stay where they
     /// are; those that have their home elsewhere then are looked up through the index.
     #[expect(clippy::cast_possible_truncation, reason = "at most 2^30 slots")]
-    pub(crate) fn widen(&self, live: u32) {
+    pub(crate) fn grow_range(&self, live: u32) {
         let range = self.range.load(Relaxed);
         let all = self.slots.len() as u32;
         if live >= range / 2 && range < all {
@@ -124,7 +124,7 @@ impl Slots {
     }
 }
 
-impl Index<u32> for Slots {
+impl Index<u32> for SlotArray {
     type Output = Slot;
 
     #[inline]

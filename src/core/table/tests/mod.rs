@@ -17,7 +17,7 @@ use super::storage::group::Group;
 use super::storage::slot::Counts;
 use super::*;
 use crate::counters::Counters;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 
 pub(super) const RULE: RuleId = RuleId(7);
 pub(super) const NOW: UnixMillis = UnixMillis(60_500);
@@ -51,21 +51,21 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(rows: u32) -> Self {
         let counters = Counters::new(rows);
-        let group = counters.group(RULE, window(60_000), Claim::Request, NOW).unwrap();
+        let group = counters.group(RULE, window(60_000), GroupSource::Request, NOW).unwrap();
         Self { counters, group }
     }
 
-    fn offer(&self, n: u64, hits: u32, limit: u64) -> Offer {
+    fn offer(&self, n: u64, hits: u32, limit: u64) -> AdmitResult {
         let fingerprint = self.group.fingerprint(key(n));
-        let ask = Ask {
+        let ask = RowRequest {
             fingerprint,
             hits: Hits::try_new(hits).unwrap(),
             limit,
             mode: SyncMode::Gossip,
-            lead: Lead::FREE,
+            scope: LeaseScope::FREE,
         };
-        let offered = self.counters.offer(&self.group, &ask, Taking::Count, NOW);
-        offered.map_or(Offer::Gone, |(_, offer)| offer)
+        let offered = self.counters.admit(&self.group, &ask, CountMode::Count, NOW);
+        offered.map_or(AdmitResult::Gone, |(_, offer)| offer)
     }
 
     pub(super) fn view(&self, n: u64) -> Option<RowView> {
@@ -77,9 +77,9 @@ pub(super) fn schedules(limit: u64, mode: SyncMode) -> HashMap<RuleId, Schedule>
     HashMap::from([(RULE, Policy { limit, mode }.into())])
 }
 
-fn taken(offer: Offer) -> Option<Counts> {
+fn admitted_counts(offer: AdmitResult) -> Option<Counts> {
     match offer {
-        Offer::Taken(counts) => Some(counts),
+        AdmitResult::Admitted(counts) => Some(counts),
         _ => None,
     }
 }
@@ -123,9 +123,9 @@ proptest! {
                         dirty.insert(key);
                         let slot = table.counters.find(&row_key(key)).unwrap().slot;
                         table.counters.mark_changed(slot);
-                        prop_assert_eq!(answer, Offer::Taken(*row));
+                        prop_assert_eq!(answer, AdmitResult::Admitted(*row));
                     } else {
-                        prop_assert_eq!(answer, Offer::Refused(*row));
+                        prop_assert_eq!(answer, AdmitResult::Rejected(*row));
                     }
                 }
                 Op::Peers { key, sum } => {
@@ -178,7 +178,7 @@ proptest! {
         let mut admitted: HashMap<u64, u64> = HashMap::new();
         let mut highest: HashMap<u64, u64> = HashMap::new();
         for (n, hits) in offers {
-            if taken(table.offer(n, hits, LIMIT)).is_some() {
+            if admitted_counts(table.offer(n, hits, LIMIT)).is_some() {
                 *admitted.entry(n).or_default() += u64::from(hits);
             }
             if let Some(view) = table.view(n) {
@@ -201,7 +201,7 @@ proptest! {
         let mut rows: HashMap<u8, u64> = HashMap::new();
         for (replica, hits, merge) in steps {
             if replica == 0 {
-                assert!(taken(table.offer(1, hits, Limit::MAX)).is_some());
+                assert!(admitted_counts(table.offer(1, hits, Limit::MAX)).is_some());
                 merged.apply(merged.inc_many(0, u64::from(hits)));
             } else {
                 // A peer's row arrives: larger, or an old one once more.
@@ -215,18 +215,18 @@ proptest! {
                 table.counters.store_peers(row, rows.values().sum());
             }
             let view = table.view(1).unwrap();
-            prop_assert_eq!(num(&merged), u128::from(view.own + view.peers));
+            prop_assert_eq!(counter_value(&merged), u128::from(view.own + view.peers));
         }
     }
 }
 
-fn num(counter: &GCounter<u8>) -> u128 {
+fn counter_value(counter: &GCounter<u8>) -> u128 {
     counter.read().to_string().parse().unwrap()
 }
 
 const THREADS: usize = 8;
 
-pub(super) fn together(work: impl Fn(usize) + Sync) {
+pub(super) fn run_on_threads(work: impl Fn(usize) + Sync) {
     let start = Barrier::new(THREADS);
     thread::scope(|scope| {
         for at in 0..THREADS {
@@ -243,7 +243,7 @@ pub(super) fn together(work: impl Fn(usize) + Sync) {
 fn eight_threads_that_make_one_key_make_one_row() {
     let table = Table::new(8_192);
     for n in 0..1_000 {
-        together_on_one_key(&table, n);
+        race_on_one_key(&table, n);
     }
     assert_eq!(table.counters.live_rows(), 1_000);
     assert_eq!(table.counters.stats().evicted, 0);
@@ -254,8 +254,8 @@ fn eight_threads_that_make_one_key_make_one_row() {
     });
 }
 
-fn together_on_one_key(table: &Table, n: u64) {
-    together(|_| assert!(taken(table.offer(n, 1, 100)).is_some()));
+fn race_on_one_key(table: &Table, n: u64) {
+    run_on_threads(|_| assert!(admitted_counts(table.offer(n, 1, 100)).is_some()));
 }
 
 #[test]
@@ -264,11 +264,11 @@ fn under_eviction_by_eight_threads_no_key_passes_its_limit_and_the_index_stays_w
     const KEYS: u64 = 300;
     let table = Table::new(64);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
-    together(|at| {
+    run_on_threads(|at| {
         // Some forget rows meanwhile that have counted nothing, as replication does.
         for step in 0..20_000u64 {
             let n = (step * 7 + at as u64 * 31 + step * step / 13) % KEYS;
-            if taken(table.offer(n, 1, LIMIT)).is_some() {
+            if admitted_counts(table.offer(n, 1, LIMIT)).is_some() {
                 admitted[n as usize].fetch_add(1, Relaxed);
             }
         }
@@ -284,7 +284,7 @@ fn under_eviction_by_eight_threads_no_key_passes_its_limit_and_the_index_stays_w
     assert_eq!(rows.len(), table.counters.live_rows() as usize);
     // All slots are accounted for: with a row, or vacant.
     let slots = table.counters.rows.slots();
-    let vacant = slots.clone().filter(|slot| slot.take()).count();
+    let vacant = slots.clone().filter(|slot| slot.try_claim()).count();
     assert_eq!(rows.len() + vacant, slots.count());
 }
 
@@ -306,19 +306,19 @@ fn no_change_is_lost_between_request_threads_and_the_taker() {
                 }
             }
         });
-        together(|_| {
+        run_on_threads(|_| {
             for step in 0..20_000u64 {
                 let fingerprint = table.group.fingerprint(key(step % 16));
-                let ask = Ask {
+                let ask = RowRequest {
                     fingerprint,
                     hits: Hits::ONE,
                     limit: Limit::MAX,
                     mode: SyncMode::Gossip,
-                    lead: Lead::FREE,
+                    scope: LeaseScope::FREE,
                 };
                 let (row, _) = table
                     .counters
-                    .offer(&table.group, &ask, Taking::Count, NOW)
+                    .admit(&table.group, &ask, CountMode::Count, NOW)
                     .unwrap();
                 table.counters.mark_changed(row.slot);
             }
@@ -337,13 +337,13 @@ fn no_change_is_lost_between_request_threads_and_the_taker() {
 fn a_row_of_a_peer_evicts_a_small_count_and_its_key_continues_from_there() {
     let table = Table::new(64);
     for n in 0..64 {
-        assert!(taken(table.offer(n, if n < 32 { 9 } else { 2 }, 10)).is_some());
+        assert!(admitted_counts(table.offer(n, if n < 32 { 9 } else { 2 }, 10)).is_some());
     }
     table.counters.find_or_insert(&row_key(64), NOW).unwrap();
     let evicted = (0..64).find(|n| table.view(*n).is_none()).unwrap();
     assert!(evicted >= 32);
     assert_eq!(table.view(64).unwrap().total(), 0);
-    let counts = taken(table.offer(evicted, 1, 10)).unwrap();
+    let counts = admitted_counts(table.offer(evicted, 1, 10)).unwrap();
     assert_eq!((counts.own, counts.total()), (1, 3));
     assert_eq!(table.counters.losses().total(CapacityLoss::CounterEvicted), 2);
 }
@@ -353,7 +353,7 @@ fn in_local_mode_an_evicted_key_continues_from_its_own_count() {
     let table = Table::new(64);
     table.counters.set_schedules(schedules(10, SyncMode::Local));
     for n in 0..200 {
-        assert!(taken(table.offer(n, 2, 10)).is_some());
+        assert!(admitted_counts(table.offer(n, 2, 10)).is_some());
         // As under `audit_local`.
         table
             .counters
@@ -369,7 +369,7 @@ fn in_local_mode_an_evicted_key_continues_from_its_own_count() {
 fn rows_of_ended_windows_make_room_without_a_loss() {
     let table = Table::new(64);
     for n in 0..64 {
-        assert!(taken(table.offer(n, 1, 10)).is_some());
+        assert!(admitted_counts(table.offer(n, 1, 10)).is_some());
     }
     let next = RowKey {
         window: window(61_000),
@@ -437,11 +437,11 @@ fn a_window_beyond_the_bound_of_groups_is_refused_and_counted() {
             .is_some()
     };
     let for_peers = super::storage::group::GROUPS_MAX / 8 * 7;
-    assert!((0..for_peers).all(|rule| group(rule, Claim::Peer)));
-    assert!(!group(for_peers, Claim::Peer));
-    assert!((for_peers..super::storage::group::GROUPS_MAX).all(|rule| group(rule, Claim::Request)));
-    assert!(!group(super::storage::group::GROUPS_MAX, Claim::Request));
-    assert_eq!(counters.losses().total(CapacityLoss::WindowRefused), 2);
+    assert!((0..for_peers).all(|rule| group(rule, GroupSource::Peer)));
+    assert!(!group(for_peers, GroupSource::Peer));
+    assert!((for_peers..super::storage::group::GROUPS_MAX).all(|rule| group(rule, GroupSource::Request)));
+    assert!(!group(super::storage::group::GROUPS_MAX, GroupSource::Request));
+    assert_eq!(counters.losses().total(CapacityLoss::WindowRejected), 2);
 }
 
 #[test]
@@ -450,7 +450,7 @@ fn ended_windows_are_swept_and_their_groups_serve_again() {
     let groups_seen: HashSet<u32> = (0..1_000)
         .map(|second| {
             let now = UnixMillis(second * 1000);
-            let group = counters.group(RULE, window(now.0), Claim::Request, now).unwrap();
+            let group = counters.group(RULE, window(now.0), GroupSource::Request, now).unwrap();
             let fingerprint = group.fingerprint(key(second));
             counters.locate_or_insert(&group, fingerprint, now).unwrap();
             group.index()
@@ -494,24 +494,24 @@ fn rows_of_rules_unknown_here_are_kept_and_replicated() {
 fn a_reservation_is_not_seen_as_counted_and_keeps_its_row() {
     let table = Table::new(64);
     let fingerprint = table.group.fingerprint(key(1));
-    let ask = Ask {
+    let ask = RowRequest {
         fingerprint,
         hits: Hits::try_new(3).unwrap(),
         limit: 5,
         mode: SyncMode::Gossip,
-        lead: Lead::FREE,
+        scope: LeaseScope::FREE,
     };
     let (row, _) = table
         .counters
-        .offer(&table.group, &ask, Taking::Reserve, NOW)
+        .admit(&table.group, &ask, CountMode::Reserve, NOW)
         .unwrap();
     assert_eq!(table.view(1).unwrap().own, 0);
-    assert_eq!(table.offer(1, 3, 5), Offer::Contended);
-    assert_eq!(table.offer(1, 6, 5), Offer::Refused(Counts::default()));
+    assert_eq!(table.offer(1, 3, 5), AdmitResult::Contended);
+    assert_eq!(table.offer(1, 6, 5), AdmitResult::Rejected(Counts::default()));
     table.counters.forget(table.counters.find(&row_key(1)).unwrap());
     assert!(table.view(1).is_some(), "forgotten under a reservation");
     assert_eq!(table.counters.commit(row.slot, ask.hits).own, 3);
-    assert_eq!(taken(table.offer(1, 2, 5)).unwrap().own, 5);
+    assert_eq!(admitted_counts(table.offer(1, 2, 5)).unwrap().own, 5);
     table.counters.forget(table.counters.find(&row_key(1)).unwrap());
     assert!(table.view(1).is_none());
 }

@@ -7,9 +7,9 @@ use std::thread;
 
 use weir_rules::{Hits, KeyHash, RowKey, SyncMode, UnixMillis, Window};
 
-use super::tests::{NOW, Table, key, row_key, schedules, together, window};
+use super::tests::{NOW, Table, key, row_key, schedules, run_on_threads, window};
 use crate::bounded::share_source::Shares;
-use crate::lease::window::participants::Lead;
+use crate::lease::window::participants::LeaseScope;
 use crate::table::storage::slot::Counts;
 use crate::table::*;
 
@@ -17,9 +17,9 @@ const LIMIT: u64 = 10_000;
 
 /// One share for every key, which a test raises.
 #[derive(Clone, Default)]
-struct Same(Arc<AtomicU64>);
+struct UniformShare(Arc<AtomicU64>);
 
-impl Shares for Same {
+impl Shares for UniformShare {
     fn share(&self, _limit: u64, _key: KeyHash, _window: Window) -> u64 {
         self.0.load(SeqCst)
     }
@@ -29,32 +29,32 @@ impl Shares for Same {
     }
 }
 
-fn bounded(rows: u32, share: u64) -> (Table, Same) {
+fn bounded(rows: u32, share: u64) -> (Table, UniformShare) {
     let table = Table::new(rows);
     table.counters.set_schedules(schedules(LIMIT, SyncMode::Bounded));
-    let shares = Same(Arc::new(AtomicU64::new(share)));
+    let shares = UniformShare(Arc::new(AtomicU64::new(share)));
     table.counters.set_shares(Box::new(shares.clone()));
     (table, shares)
 }
 
-fn ask(table: &Table, n: u64, hits: u32) -> Ask {
-    Ask {
+fn request(table: &Table, n: u64, hits: u32) -> RowRequest {
+    RowRequest {
         fingerprint: table.group.fingerprint(key(n)),
         hits: Hits::try_new(hits).unwrap(),
         limit: LIMIT,
         mode: SyncMode::Bounded,
-        lead: Lead::FREE,
+        scope: LeaseScope::FREE,
     }
 }
 
-fn offer(table: &Table, n: u64, hits: u32) -> Offer {
-    let ask = ask(table, n, hits);
-    let offered = table.counters.offer(&table.group, &ask, Taking::Count, NOW);
-    offered.map_or(Offer::Gone, |(_, offer)| offer)
+fn offer(table: &Table, n: u64, hits: u32) -> AdmitResult {
+    let request = request(table, n, hits);
+    let offered = table.counters.admit(&table.group, &request, CountMode::Count, NOW);
+    offered.map_or(AdmitResult::Gone, |(_, offer)| offer)
 }
 
 fn admits(table: &Table, n: u64, hits: u32) -> bool {
-    matches!(offer(table, n, hits), Offer::Taken(_))
+    matches!(offer(table, n, hits), AdmitResult::Admitted(_))
 }
 
 /// Spends all that is left of row `n`, and returns how much that was.
@@ -66,28 +66,28 @@ fn drain(table: &Table, n: u64) -> u64 {
 
 /// What threads did, counted apart from the table. Raised before rights are, and added to after they went.
 #[derive(Default)]
-struct Ledger {
+struct TokenTotals {
     allowed: AtomicU64,
     spent: AtomicU64,
     given: AtomicU64,
     done: AtomicBool,
 }
 
-impl Ledger {
-    fn holds(&self) -> bool {
+impl TokenTotals {
+    fn is_within_allowance(&self) -> bool {
         let consumed = self.spent.load(SeqCst) + self.given.load(SeqCst);
         consumed <= self.allowed.load(SeqCst)
     }
 }
 
 /// A decision over several windows, of which another one stops every third.
-fn reserve(table: &Table, ledger: &Ledger, step: u64) {
-    let ask = ask(table, 1, 2);
-    if let Ok((row, Offer::Taken(_))) = table.counters.offer(&table.group, &ask, Taking::Reserve, NOW) {
+fn reserve(table: &Table, ledger: &TokenTotals, step: u64) {
+    let request = request(table, 1, 2);
+    if let Ok((row, AdmitResult::Admitted(_))) = table.counters.admit(&table.group, &request, CountMode::Reserve, NOW) {
         if step.is_multiple_of(3) {
-            table.counters.release(row.slot, ask.hits);
+            table.counters.release(row.slot, request.hits);
         } else {
-            table.counters.commit(row.slot, ask.hits);
+            table.counters.commit(row.slot, request.hits);
             ledger.spent.fetch_add(2, SeqCst);
         }
     }
@@ -100,8 +100,8 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
     const EACH: u64 = RAISED_TO / 3;
     let (table, _) = bounded(64, 0);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
-    let ledger = Ledger::default();
-    together(|at| {
+    let ledger = TokenTotals::default();
+    run_on_threads(|at| {
         let mut step = 0;
         loop {
             let last = ledger.done.load(SeqCst);
@@ -126,7 +126,7 @@ fn however_threads_spend_give_and_receive_no_more_is_consumed_than_was_allowed()
                 5 => {
                     let view = table.counters.view(row).unwrap();
                     assert!(view.own <= view.allowance, "{view:?}");
-                    assert!(ledger.holds(), "at {view:?}");
+                    assert!(ledger.is_within_allowance(), "at {view:?}");
                 }
                 6 | 7 if spends && admits(&table, 1, 1) => {
                     ledger.spent.fetch_add(1, SeqCst);
@@ -160,7 +160,7 @@ fn rights_that_two_replicas_pass_to_and_fro_under_load_add_up_to_the_limit() {
         .map(|table| table.counters.find_or_insert(&row_key(1), NOW).unwrap());
     let spent = AtomicU64::new(0);
     let passed = AtomicU64::new(0);
-    together(|at| {
+    run_on_threads(|at| {
         let mut received = [0, 0];
         for step in 0..PASSES {
             if at == 0 {
@@ -218,26 +218,26 @@ fn the_last_right_goes_to_one_of_two_that_give_it_at_once() {
 #[test]
 fn what_a_decision_has_reserved_is_not_given_away() {
     let (table, _) = bounded(64, 5);
-    let ask = ask(&table, 1, 3);
+    let request = request(&table, 1, 3);
     let (held, _) = table
         .counters
-        .offer(&table.group, &ask, Taking::Reserve, NOW)
+        .admit(&table.group, &request, CountMode::Reserve, NOW)
         .unwrap();
     let row = table.counters.find(&row_key(1)).unwrap();
     assert_eq!(table.counters.take_rights(row, 9), Some(2));
     assert_eq!(table.counters.take_rights(row, 9), Some(0));
-    assert_eq!(table.counters.commit(held.slot, ask.hits).own, 5);
+    assert_eq!(table.counters.commit(held.slot, request.hits).own, 5);
 }
 
 /// Answers its first caller with no share, but only after the roster has decided meanwhile.
-struct Overtaken {
-    asked: AtomicBool,
+struct RacingShares {
+    was_called: AtomicBool,
     deciding: Arc<Barrier>,
 }
 
-impl Shares for Overtaken {
+impl Shares for RacingShares {
     fn share(&self, _limit: u64, _key: KeyHash, _window: Window) -> u64 {
-        if self.asked.swap(true, SeqCst) {
+        if self.was_called.swap(true, SeqCst) {
             return 5;
         }
         self.deciding.wait();
@@ -247,7 +247,7 @@ impl Shares for Overtaken {
     }
 
     fn is_decided(&self, _start: UnixMillis) -> bool {
-        self.asked.load(SeqCst)
+        self.was_called.load(SeqCst)
     }
 }
 
@@ -255,8 +255,8 @@ impl Shares for Overtaken {
 fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
     let (table, _) = bounded(64, 0);
     let deciding = Arc::new(Barrier::new(2));
-    table.counters.set_shares(Box::new(Overtaken {
-        asked: AtomicBool::new(false),
+    table.counters.set_shares(Box::new(RacingShares {
+        was_called: AtomicBool::new(false),
         deciding: Arc::clone(&deciding),
     }));
     thread::scope(|scope| {
@@ -276,7 +276,7 @@ fn a_row_whose_first_answer_was_overtaken_by_the_roster_asks_again() {
 fn a_row_made_while_the_roster_decides_gets_its_share() {
     for _ in 0..50 {
         let (table, shares) = bounded(1_024, 0);
-        together(|at| {
+        run_on_threads(|at| {
             for n in 0..20 {
                 if at == 0 && n == 3 {
                     shares.0.store(5, SeqCst);
@@ -297,7 +297,7 @@ fn a_row_made_while_the_roster_decides_gets_its_share() {
 }
 
 /// Row `n` of the window after the first.
-fn later(n: u64) -> RowKey {
+fn next_window_row(n: u64) -> RowKey {
     RowKey {
         window: window(61_000),
         ..row_key(n)
@@ -326,7 +326,7 @@ fn reassessing_reaches_rows_of_that_start_that_had_no_share_and_lowers_nothing()
         window: window(start),
         ..row_key(1)
     };
-    let rows = [row_key(1), row_key(2), former(58_000), later(1), former(59_000)].map(make);
+    let rows = [row_key(1), row_key(2), former(58_000), next_window_row(1), former(59_000)].map(make);
     table.counters.raise_allowance(rows[1], 9);
     table.counters.forget(rows[2]);
     shares.0.store(4, SeqCst);
@@ -356,7 +356,7 @@ fn more_rows_than_can_be_listed_are_all_reached() {
     let (table, _) = bounded(16_384, 0);
     for n in 0..ROWS {
         table.counters.find_or_insert(&row_key(n), NOW).unwrap();
-        table.counters.find_or_insert(&later(n), NOW).unwrap();
+        table.counters.find_or_insert(&next_window_row(n), NOW).unwrap();
     }
     for (start, allowance) in [(60_000, 5), (61_000, 6)] {
         assert!(reassess(&table, start, allowance) as u64 >= ROWS);
@@ -384,9 +384,9 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
         assert!(admits(&table, n, 1));
     }
     // Neither a request nor a peer makes room. The next window gets its part of the reserve.
-    assert_eq!(offer(&table, 64, 1), Offer::Gone);
+    assert_eq!(offer(&table, 64, 1), AdmitResult::Gone);
     assert_eq!(table.counters.find_or_insert(&row_key(64), NOW), Err(TableFull));
-    let inserted = (64..80).filter(|n| table.counters.find_or_insert(&later(*n), NOW).is_ok());
+    let inserted = (64..80).filter(|n| table.counters.find_or_insert(&next_window_row(*n), NOW).is_ok());
     assert_eq!(inserted.count(), 4);
     assert!((0..64).all(|n| table.view(n).unwrap().own == 1));
     assert_eq!(table.counters.stats().evicted, 0);
@@ -395,12 +395,12 @@ fn bounded_rows_are_kept_until_their_window_ends_and_then_never_get_rights_again
     let end = table.group.window.end;
     assert_eq!(table.counters.sweep_ended(end, u32::MAX), 64);
     // A thread whose clock reads the former window still is told of no rights: they were spent.
-    assert_eq!(offer(&table, 1, 1), Offer::Refused(Counts::default()));
+    assert_eq!(offer(&table, 1, 1), AdmitResult::Rejected(Counts::default()));
     let late = table.counters.find(&row_key(1)).unwrap();
     table.counters.raise_allowance(late, 3);
     assert_eq!(table.counters.view(late).unwrap().allowance, 0);
     // The next window begins with its share.
-    let row = table.counters.find_or_insert(&later(1), NOW).unwrap();
+    let row = table.counters.find_or_insert(&next_window_row(1), NOW).unwrap();
     assert_eq!(table.counters.view(row).unwrap().allowance, 3);
 }
 
@@ -410,7 +410,7 @@ fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
     const KEYS: u64 = 100;
     let (table, _) = bounded(64, SHARE);
     let admitted: Vec<AtomicU64> = (0..KEYS).map(|_| AtomicU64::new(0)).collect();
-    together(|at| {
+    run_on_threads(|at| {
         for step in 0..5_000u64 {
             let n = (step * 7 + at as u64 * 31) % KEYS;
             if at == 0 && step % 50 == 49 {
@@ -430,7 +430,7 @@ fn under_threads_that_make_and_sweep_rows_no_key_spends_more_than_its_share() {
 fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
     let (table, _) = bounded(64, 3);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
-    assert!(table.counters.want(Short { row, hits: 2 }));
+    assert!(table.counters.push_shortfall(Shortfall { row, hits: 2 }));
     assert_eq!(table.counters.take_rights(row, 2), Some(2));
     assert_eq!(
         table.counters.take_changed(),
@@ -444,7 +444,7 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
     assert_eq!(table.counters.take_rights(row, 1), None);
     // Until all slots have had another tenant.
     for n in 0..64 {
-        table.counters.find_or_insert(&later(n), NOW).unwrap();
+        table.counters.find_or_insert(&next_window_row(n), NOW).unwrap();
     }
     table.counters.raise_allowance(row, 9);
     table.counters.replace_peers(row, 9);
@@ -458,7 +458,7 @@ fn what_comes_late_for_a_row_that_is_gone_changes_no_other() {
 fn the_list_of_wanted_rows_is_bounded_and_in_order() {
     let (table, _) = bounded(64, 0);
     let row = table.counters.find_or_insert(&row_key(1), NOW).unwrap();
-    let wanted = |hits| table.counters.want(Short { row, hits });
+    let wanted = |hits| table.counters.push_shortfall(Shortfall { row, hits });
     let taken = (1..).take_while(|hits| wanted(*hits)).count() as u64;
     assert!((1_000..100_000).contains(&taken), "{taken}");
     let back = std::iter::from_fn(|| table.counters.take_wanted());
@@ -470,7 +470,7 @@ fn the_list_of_wanted_rows_is_bounded_and_in_order() {
 fn threads_that_ask_for_a_new_row_at_once_find_its_share_in_it() {
     let (table, _) = bounded(2_048, 8);
     for n in 0..500 {
-        together(|_| assert!(admits(&table, n, 1)));
+        run_on_threads(|_| assert!(admits(&table, n, 1)));
         assert!(!admits(&table, n, 1));
     }
     assert_eq!(table.counters.live_rows(), 500);

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use cluster_tests::cluster::sees;
+use cluster_tests::cluster::await_peers;
 use cluster_tests::host::ports;
 use cluster_tests::http_client::{CLIENT_HEADER, fetch};
 use cluster_tests::{Client, Cluster, DEADLINE, Window, wait_until};
@@ -15,7 +15,7 @@ use weir_embed::{Builder, Problem, RateLimiter};
 use crate::layer::{layer, send};
 use crate::{admits, generate_key, node};
 
-async fn has_peers(limiter: &RateLimiter, count: usize) {
+async fn wait_for_peers(limiter: &RateLimiter, count: usize) {
     wait_until("the peers are live", DEADLINE, async || {
         match limiter.live_peers() {
             live if live == count => Ok(()),
@@ -45,7 +45,7 @@ pub(crate) async fn cluster_of(count: usize, configure: impl Fn(Builder) -> Buil
         nodes.push(builder.start().await.unwrap());
     }
     for node in &nodes {
-        has_peers(node, count - 1).await;
+        wait_for_peers(node, count - 1).await;
     }
     nodes
 }
@@ -78,9 +78,9 @@ async fn three_copies_of_the_axum_example_admit_5_of_18() {
         })
         .await;
     }
-    let window = Window::in_progress(Duration::from_secs(3600));
-    if window.left() < 10_000 {
-        window.next().starts().await;
+    let window = Window::current(Duration::from_secs(3600));
+    if window.remaining_ms() < 10_000 {
+        window.next().await_start().await;
     }
 
     let mut statuses = Vec::new();
@@ -126,7 +126,7 @@ async fn an_application_shares_a_limit_with_a_gateway_node() {
     set_limits(&cluster, &limiter, &["50/year"], 50).await;
 
     limiter.shutdown().await.unwrap();
-    sees(gateway, &[""; 0]).await;
+    await_peers(gateway, &[""; 0]).await;
 }
 
 #[tokio::test]
@@ -168,13 +168,13 @@ async fn in_bounded_mode_one_node_can_spend_the_tokens_of_its_peer() {
     let nodes = embedded_cluster(2, "bounded", "10/2s").await;
     // Nodes have tokens only for windows that start after they joined.
     wait_until("a window admits the whole limit", DEADLINE, async || {
-        let window = Window::in_progress(Duration::from_secs(2)).next();
-        window.starts().await;
+        let window = Window::current(Duration::from_secs(2)).next();
+        window.await_start().await;
         let mut admitted = 0;
         for _ in 0..15 {
             admitted += usize::from(admits(&nodes[0], "r", "alice").await);
         }
-        assert!(admitted <= 10 || window.left() == 0, "{admitted} admitted");
+        assert!(admitted <= 10 || window.remaining_ms() == 0, "{admitted} admitted");
         (admitted == 10)
             .then_some(())
             .ok_or(format!("{admitted} admitted"))
@@ -199,8 +199,8 @@ async fn gateway_and_application() -> (Cluster, RateLimiter) {
     let cluster = Cluster::with_limit(5).nodes(1).start().await;
     let builder = node("app").rule("default", &format!("header:{CLIENT_HEADER}"), ["5/year"]);
     let limiter = builder.seeds([cluster.nodes[0].gossip()]).start().await.unwrap();
-    has_peers(&limiter, 1).await;
-    sees(&cluster.nodes[0], &["app"]).await;
+    wait_for_peers(&limiter, 1).await;
+    await_peers(&cluster.nodes[0], &["app"]).await;
     (cluster, limiter)
 }
 

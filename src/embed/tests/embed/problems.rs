@@ -9,7 +9,7 @@ fn limited(id: &str) -> Builder {
     node(id).rule("r", "header:x-user", ["5/hour"])
 }
 
-async fn reports(limiter: &RateLimiter, expected: &[Problem]) {
+async fn wait_for_problems(limiter: &RateLimiter, expected: &[Problem]) {
     wait_until("the node reports its problems", DEADLINE, async || {
         let problems = limiter.problems();
         (problems == expected)
@@ -35,9 +35,9 @@ async fn a_peer_with_other_rules_is_reported_until_it_leaves() {
             .start()
             .await
             .unwrap();
-        reports(&first, &[Problem::ConfigurationDiffers(vec![id.to_owned()])]).await;
+        wait_for_problems(&first, &[Problem::ConfigurationDiffers(vec![id.to_owned()])]).await;
         other.shutdown().await.unwrap();
-        reports(&first, &[]).await;
+        wait_for_problems(&first, &[]).await;
     }
 }
 
@@ -53,7 +53,7 @@ async fn a_node_that_its_only_seed_rejects_is_reported() {
         join(limited("e").config("sync: {mode: local}")),
     );
     for limiter in [no_key, other_key, other_id] {
-        reports(&limiter, &[Problem::NoPeers]).await;
+        wait_for_problems(&limiter, &[Problem::NoPeers]).await;
     }
     // Neither expects a peer.
     assert_eq!((seed.problems(), local.problems()), (vec![], vec![]));
@@ -67,7 +67,7 @@ async fn the_older_of_two_processes_with_one_id_is_reported() {
         .start()
         .await
         .unwrap();
-    reports(&older, &[Problem::DuplicateNodeId]).await;
+    wait_for_problems(&older, &[Problem::DuplicateNodeId]).await;
 }
 
 #[tokio::test]
@@ -80,5 +80,5 @@ async fn a_full_counter_table_is_reported() {
     for client in 0..5000 {
         admits(&limiter, "r", &client.to_string()).await;
     }
-    reports(&limiter, &[Problem::TableFull]).await;
+    wait_for_problems(&limiter, &[Problem::TableFull]).await;
 }

@@ -11,36 +11,36 @@ use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 
 use crate::compare::fault::{self, Fault};
-use crate::compare::load_generator::ExchangeOutcome;
-use crate::compare::measurement::ContestantResult;
-use crate::compare::plan::Contestant;
+use crate::compare::load_generator::RequestOutcome;
+use crate::compare::measurement::ModeResult;
+use crate::compare::plan::ComparedMode;
 use crate::compare::statistics::millis;
 
 /// Width and height in CSS pixels: readable on a telephone, and two or three stand side by side on a desk.
 const SIZE: (u32, u32) = (460, 280);
 /// Points of a curve over time, and of a distribution.
-const STEPS: u32 = 250;
+const CURVE_STEPS: u32 = 250;
 /// Colours of nodes and modes that the page defines. Nodes beyond them get the same ones again, nearer to the ink: as many as
 /// there can be.
 const HUES: usize = 7;
 const SHADES: [u8; 3] = [100, 60, 30];
 
-const INK: RGBColor = RGBColor(1, 0, 0);
+const FOREGROUND: RGBColor = RGBColor(1, 0, 0);
 const GRID: RGBColor = RGBColor(1, 0, 1);
-const LIMIT: RGBColor = RGBColor(1, 0, 2);
-const FAULT: RGBColor = RGBColor(1, 0, 3);
+const LIMIT_LINE: RGBColor = RGBColor(1, 0, 2);
+const FAULT_SHADE: RGBColor = RGBColor(1, 0, 3);
 /// Every other colour stands out against it, so it parts those that do not from each other.
-const PAPER: RGBColor = RGBColor(1, 0, 4);
+const BACKGROUND: RGBColor = RGBColor(1, 0, 4);
 
 /// The slot of the `place`th node or mode.
-fn series(place: usize) -> RGBColor {
-    let slot = place % (HUES * SHADES.len());
+fn series_colour(index: usize) -> RGBColor {
+    let slot = index % (HUES * SHADES.len());
     RGBColor(2, 0, u8::try_from(slot).expect("a small number"))
 }
 
 /// What the `place`th node or mode looks like, in CSS.
-pub(crate) fn paint(place: usize) -> String {
-    let (hue, shade) = (place % HUES, SHADES[place / HUES % SHADES.len()]);
+pub(crate) fn css_colour(index: usize) -> String {
+    let (hue, shade) = (index % HUES, SHADES[index / HUES % SHADES.len()]);
     match shade {
         // Browsers from before 2023 do not mix colours.
         100 => format!("var(--series-{hue})"),
@@ -52,20 +52,20 @@ pub(crate) fn paint(place: usize) -> String {
 /// `--series-0` to `--series-6`.
 pub(crate) fn css() -> String {
     let named = [
-        (INK, "ink"),
+        (FOREGROUND, "ink"),
         (GRID, "grid"),
-        (LIMIT, "limit"),
-        (FAULT, "fault"),
-        (PAPER, "paper"),
+        (LIMIT_LINE, "limit"),
+        (FAULT_SHADE, "fault"),
+        (BACKGROUND, "paper"),
     ];
     let named = named.map(|(colour, name)| (colour, format!("var(--{name})")));
-    let numbered = (0..HUES * SHADES.len()).map(|place| (series(place), paint(place)));
+    let numbered = (0..HUES * SHADES.len()).map(|index| (series_colour(index), css_colour(index)));
     let mut css = String::new();
-    for (RGBColor(red, green, blue), paint) in named.into_iter().chain(numbered) {
+    for (RGBColor(red, green, blue), value) in named.into_iter().chain(numbered) {
         for property in ["fill", "stroke"] {
             let _ = writeln!(
                 css,
-                "svg [{property}=\"#{red:02X}{green:02X}{blue:02X}\"] {{ {property}: {paint}; }}"
+                "svg [{property}=\"#{red:02X}{green:02X}{blue:02X}\"] {{ {property}: {value}; }}"
             );
         }
     }
@@ -73,7 +73,7 @@ pub(crate) fn css() -> String {
 }
 
 /// A line of a diagram.
-pub(crate) struct DiagramLine {
+pub(crate) struct ChartLine {
     /// For the legend.
     pub(crate) name: String,
     /// The place of its colour; `None` for what is only there to compare with.
@@ -82,38 +82,38 @@ pub(crate) struct DiagramLine {
     pub(crate) points: Vec<(f64, f64)>,
 }
 
-/// How many requests each node had admitted in the window in progress, one upon the other, against the limit. `top` is the
+/// How many requests each node had admitted in the window in progress, one upon the other, against the limit. `y_max` is the
 /// end of the scale, which runs that are compared share.
 pub(crate) fn admitted(
-    run: &ContestantResult,
+    run: &ModeResult,
     faults: &[Fault],
     duration: Duration,
-    top: f64,
+    y_max: f64,
 ) -> anyhow::Result<String> {
     let label = format!("{}: requests admitted over time, by node", run.mode);
     render(&label, |area| {
         let seconds = duration.as_secs_f64();
-        let mut chart = chart(area, 0.0..seconds, 0.0..top)?;
+        let mut chart = chart(area, 0.0..seconds, 0.0..y_max)?;
         let counted = if run.windows == 0 {
             "admitted so far"
         } else {
             "admitted in current window"
         };
-        mesh(&mut chart, "seconds", counted)?;
+        draw_axes(&mut chart, "seconds", counted)?;
         // Behind the areas, so that the nodes keep the colors of the legend.
-        for times in shaded(run.mode, faults, duration) {
-            let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), top)];
-            chart.draw_series([Rectangle::new(corners, FAULT.mix(0.35).filled())])?;
+        for times in fault_intervals(run.mode, faults, duration) {
+            let corners = [(times.start.as_secs_f64(), 0.0), (times.end.as_secs_f64(), y_max)];
+            chart.draw_series([Rectangle::new(corners, FAULT_SHADE.mix(0.35).filled())])?;
         }
         // From the highest sum down, so that each covers what is below it.
-        let curves = stacked(run, duration);
+        let curves = stacked_counts(run, duration);
         for (node, points) in curves.iter().enumerate().rev() {
-            let area = AreaSeries::new(points.iter().copied(), 0.0, series(node).filled());
-            chart.draw_series(area.border_style(PAPER.stroke_width(1)))?;
+            let area = AreaSeries::new(points.iter().copied(), 0.0, series_colour(node).filled());
+            chart.draw_series(area.border_style(BACKGROUND.stroke_width(1)))?;
         }
-        let limit = run.allowance() as f64;
+        let limit = run.total_limit() as f64;
         let line = [(0.0, limit), (seconds, limit)];
-        for style in [PAPER.stroke_width(4), LIMIT.stroke_width(2)] {
+        for style in [BACKGROUND.stroke_width(4), LIMIT_LINE.stroke_width(2)] {
             chart.draw_series(LineSeries::new(line, style))?;
         }
         Ok(())
@@ -121,10 +121,10 @@ pub(crate) fn admitted(
 }
 
 /// When something is broken for `mode` that is whole at other times. A kill takes a moment that can be seen.
-pub(crate) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
+pub(crate) fn fault_intervals(mode: ComparedMode, faults: &[Fault], duration: Duration) -> Vec<Range<Duration>> {
     // Gateways that count in Redis have nothing to say to each other.
     let mut times = match mode {
-        Contestant::Redis => Vec::new(),
+        ComparedMode::Redis => Vec::new(),
         _ => fault::partitions(faults),
     };
     times.extend(faults.iter().filter_map(|fault| match fault {
@@ -135,31 +135,31 @@ pub(crate) fn shaded(mode: Contestant, faults: &[Fault], duration: Duration) -> 
 }
 
 /// The highest that [`admitted`] comes to, limit included.
-pub(crate) fn top(runs: &[ContestantResult], duration: Duration) -> f64 {
-    let peak = |run: &ContestantResult| {
-        let last = stacked(run, duration).pop().unwrap_or_default();
-        let limit = run.allowance() as f64;
+pub(crate) fn y_max(runs: &[ModeResult], duration: Duration) -> f64 {
+    let peak = |run: &ModeResult| {
+        let last = stacked_counts(run, duration).pop().unwrap_or_default();
+        let limit = run.total_limit() as f64;
         last.into_iter().map(|(_, count)| count).fold(limit, f64::max)
     };
     runs.iter().map(peak).fold(1.0, f64::max) * 1.08
 }
 
 /// For each node the sum of its count and of those before it, over time; counts begin anew with each window.
-fn stacked(run: &ContestantResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
-    let mut passed: Vec<_> = run
+fn stacked_counts(run: &ModeResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
+    let mut requests: Vec<_> = run
         .details
         .exchanges
         .iter()
-        .filter(|one| one.outcome == ExchangeOutcome::Admitted)
+        .filter(|one| one.outcome == RequestOutcome::Admitted)
         .collect();
-    passed.sort_by_key(|one| one.sent);
-    let mut passed = passed.into_iter().peekable();
+    requests.sort_by_key(|one| one.sent_at);
+    let mut requests = requests.into_iter().peekable();
     let mut counts = vec![0u32; run.nodes];
     let mut window = None;
     let mut curves = vec![Vec::new(); run.nodes];
-    for step in 0..=STEPS {
-        let now = duration * step / STEPS;
-        while let Some(one) = passed.next_if(|one| one.sent <= now) {
+    for step in 0..=CURVE_STEPS {
+        let now = duration * step / CURVE_STEPS;
+        while let Some(one) = requests.next_if(|one| one.sent_at <= now) {
             if window.replace(one.window) != Some(one.window) {
                 counts.fill(0);
             }
@@ -177,27 +177,27 @@ fn stacked(run: &ContestantResult, duration: Duration) -> Vec<Vec<(f64, f64)>> {
 /// Which share of `times`, sorted, took no longer than so many milliseconds.
 pub(crate) fn distribution(times: &[Duration]) -> Vec<(f64, f64)> {
     let last = times.len().saturating_sub(1);
-    let rank = |step: u32| last * step as usize / STEPS as usize;
-    let steps = if times.is_empty() { 0..0 } else { 0..STEPS + 1 };
-    let percentile = |step: u32| f64::from(step) * 100.0 / f64::from(STEPS);
+    let rank = |step: u32| last * step as usize / CURVE_STEPS as usize;
+    let steps = if times.is_empty() { 0..0 } else { 0..CURVE_STEPS + 1 };
+    let percentile = |step: u32| f64::from(step) * 100.0 / f64::from(CURVE_STEPS);
     let point = |step| (millis(times[rank(step)]), percentile(step));
     steps.map(point).collect()
 }
 
 /// Distributions over a logarithmic scale of milliseconds.
-pub(crate) fn distributions(lines: &[DiagramLine], label: &str) -> anyhow::Result<String> {
+pub(crate) fn distributions(lines: &[ChartLine], label: &str) -> anyhow::Result<String> {
     let xs = || lines.iter().flat_map(|line| &line.points).map(|point| point.0);
     let (least, most) = (xs().fold(f64::MAX, f64::min).max(0.01), xs().fold(0.02, f64::max));
     render(label, |area| {
         let mut chart = chart(area, (least * 0.9..most * 1.1).log_scale(), 0.0..100.0)?;
-        mesh(&mut chart, "milliseconds", "percentile")?;
-        draw(&mut chart, lines)
+        draw_axes(&mut chart, "milliseconds", "percentile")?;
+        draw_lines(&mut chart, lines)
     })
 }
 
 /// Curves over time.
 pub(crate) fn over_time(
-    lines: &[DiagramLine],
+    lines: &[ChartLine],
     duration: Duration,
     unit: &str,
     label: &str,
@@ -206,8 +206,8 @@ pub(crate) fn over_time(
     let peak = points.map(|point| point.1).fold(1.0, f64::max);
     render(label, |area| {
         let mut chart = chart(area, 0.0..duration.as_secs_f64(), 0.0..peak * 1.1)?;
-        mesh(&mut chart, "seconds", unit)?;
-        draw(&mut chart, lines)
+        draw_axes(&mut chart, "seconds", unit)?;
+        draw_lines(&mut chart, lines)
     })
 }
 
@@ -228,11 +228,11 @@ fn chart<'a, 'b, X: AsRangedCoord>(
     Ok(builder.build_cartesian_2d(x, y)?)
 }
 
-fn mesh<X>(chart: &mut Chart<'_, '_, X>, x: &str, y: &str) -> anyhow::Result<()>
+fn draw_axes<X>(chart: &mut Chart<'_, '_, X>, x: &str, y: &str) -> anyhow::Result<()>
 where
     X: Ranged<ValueType = f64> + ValueFormatter<f64>,
 {
-    let font = ("sans-serif", 14).into_font().color(&INK);
+    let font = ("sans-serif", 14).into_font().color(&FOREGROUND);
     chart
         .configure_mesh()
         .x_labels(6)
@@ -241,7 +241,7 @@ where
         .y_label_formatter(&|value| format!("{value}"))
         .x_desc(x)
         .y_desc(y)
-        .axis_style(INK)
+        .axis_style(FOREGROUND)
         .bold_line_style(GRID)
         .light_line_style(TRANSPARENT)
         .label_style(font.clone())
@@ -250,12 +250,12 @@ where
     Ok(())
 }
 
-fn draw<X>(chart: &mut Chart<'_, '_, X>, lines: &[DiagramLine]) -> anyhow::Result<()>
+fn draw_lines<X>(chart: &mut Chart<'_, '_, X>, lines: &[ChartLine]) -> anyhow::Result<()>
 where
     X: Ranged<ValueType = f64>,
 {
     for line in lines {
-        let colour = line.colour.map_or(INK, series);
+        let colour = line.colour.map_or(FOREGROUND, series_colour);
         let width = if line.colour.is_some() { 2 } else { 1 };
         let points = line.points.iter().copied();
         chart.draw_series(LineSeries::new(points, colour.stroke_width(width)))?;
@@ -263,12 +263,12 @@ where
     Ok(())
 }
 
-/// Returns the SVG that `paint` draws. It has `label` for screen readers, and leaves its size to the page.
-fn render(label: &str, paint: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
+/// Returns the SVG that `css_colour` draws. It has `label` for screen readers, and leaves its size to the page.
+fn render(label: &str, plot: impl FnOnce(&Area<'_>) -> anyhow::Result<()>) -> anyhow::Result<String> {
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, SIZE).into_drawing_area();
-        paint(&area)?;
+        plot(&area)?;
         area.present()?;
     }
     let (width, height) = SIZE;
@@ -317,7 +317,7 @@ mod tests {
             // So what is mixed with it only stands out more.
             assert!(contrast(palette["ink"]) > 10.0);
         }
-        let nodes: BTreeSet<_> = (0..20).map(paint).collect();
+        let nodes: BTreeSet<_> = (0..20).map(css_colour).collect();
         assert_eq!(nodes.len(), 20);
     }
 }

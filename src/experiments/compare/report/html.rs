@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use super::charts::{self, DiagramLine};
+use super::charts::{self, ChartLine};
 use super::summary::{Comparison, row};
 use crate::compare::fault;
-use crate::compare::gossip_traffic::Sample;
-use crate::compare::measurement::ContestantResult;
+use crate::compare::gossip_traffic::GossipSample;
+use crate::compare::measurement::ModeResult;
 
 const STYLE: &str = include_str!("page.css");
 
@@ -17,9 +17,9 @@ const STYLE: &str = include_str!("page.css");
 /// # Errors
 /// A picture cannot be drawn.
 pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
-    let pictures = pictures(comparison)?;
+    let sections = chart_sections(comparison)?;
     let first = &comparison.runs[0];
-    let witness = match first.upstream_received {
+    let criterion = match first.upstream_received {
         Some(_) => "they reached the upstream",
         None => "they received a 200 response",
     };
@@ -37,11 +37,11 @@ pub(crate) fn html(comparison: &Comparison) -> anyhow::Result<String> {
                 p {
                     "The limit is " (comparison.limit) " per client. "
                     "Each mode received the same " (first.tally.offered) " requests. "
-                    "Requests count as admitted if " (witness)
+                    "Requests count as admitted if " (criterion)
                     ". A ratio of 1 matches a single exact limiter."
                 }
                 (table(comparison))
-                @for (title, explanation, figures) in &pictures {
+                @for (title, explanation, figures) in &sections {
                     section {
                         h2 { (title) }
                         p { (explanation) }
@@ -77,8 +77,8 @@ fn table(comparison: &Comparison) -> Markup {
                 tbody {
                     @for run in &comparison.runs {
                         tr {
-                            @for (place, cell) in row(run).into_iter().enumerate() {
-                                @if place == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
+                            @for (index, cell) in row(run).into_iter().enumerate() {
+                                @if index == 0 { th scope="row" { (cell) } } @else { td { (cell) } }
                             }
                         }
                     }
@@ -94,7 +94,7 @@ fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
         @for (colour, name) in names {
             span.key {
                 @match colour {
-                    Some(place) => i style={ "background: " (charts::paint(place)) } {},
+                    Some(index) => i style={ "background: " (charts::css_colour(index)) } {},
                     None => i style="background: var(--ink)" {},
                 }
                 (name)
@@ -103,17 +103,17 @@ fn legend<'a>(names: impl Iterator<Item = (Option<usize>, &'a str)>) -> Markup {
     }
 }
 
-fn caption(title: &str, lines: &[DiagramLine]) -> Markup {
+fn caption(title: &str, lines: &[ChartLine]) -> Markup {
     html! { (title) ". " (legend(lines.iter().map(|line| (line.colour, line.name.as_str())))) }
 }
 
 /// A heading, what it shows, and its figures with their captions.
 type PageSection = (&'static str, Markup, Vec<(Markup, String)>);
 
-fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
+fn chart_sections(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let runs = &comparison.runs;
     let duration = Duration::from_secs_f64(comparison.duration_s);
-    let top = charts::top(runs, duration);
+    let top = charts::y_max(runs, duration);
     let mut admitted = Vec::new();
     for run in runs {
         let svg = charts::admitted(run, &comparison.faults, duration, top)?;
@@ -123,11 +123,11 @@ fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
     let nodes = names
         .iter()
         .enumerate()
-        .map(|(place, name)| (Some(place), name.as_str()));
-    let loss = fault::loss(&comparison.faults);
+        .map(|(index, name)| (Some(index), name.as_str()));
+    let loss = fault::loss_rate(&comparison.faults);
     let is_shaded = runs
         .iter()
-        .any(|run| !charts::shaded(run.mode, &comparison.faults, duration).is_empty());
+        .any(|run| !charts::fault_intervals(run.mode, &comparison.faults, duration).is_empty());
     let explanation = html! {
         "Requests admitted " @if comparison.limit.is_window() { "in the current window" } @else { "so far" }
         ", stacked by node with the first node at the bottom. The line marks "
@@ -140,11 +140,11 @@ fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         (legend(nodes))
     };
     let mut sections = vec![("Admitted requests over time", explanation, admitted)];
-    let lines = |points: &dyn Fn(&ContestantResult) -> Vec<(f64, f64)>| -> Vec<DiagramLine> {
+    let lines = |points: &dyn Fn(&ModeResult) -> Vec<(f64, f64)>| -> Vec<ChartLine> {
         let all = runs.iter().enumerate();
-        let all = all.map(|(place, run)| DiagramLine {
+        let all = all.map(|(index, run)| ChartLine {
             name: run.mode.to_string(),
-            colour: Some(place),
+            colour: Some(index),
             points: points(run),
         });
         all.filter(|line| line.points.len() > 1).collect()
@@ -155,7 +155,7 @@ fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
         let all = runs.iter().flat_map(|run| &run.details.latencies.unlimited);
         let mut unlimited: Vec<_> = all.copied().collect();
         unlimited.sort_unstable();
-        latencies.push(DiagramLine {
+        latencies.push(ChartLine {
             name: "no limit".to_owned(),
             colour: None,
             points: charts::distribution(&unlimited),
@@ -187,7 +187,7 @@ fn pictures(comparison: &Comparison) -> anyhow::Result<Vec<PageSection>> {
 }
 
 /// Kilobytes a second between one sample and the next.
-fn bytes_over_time(samples: &[Sample]) -> Vec<(f64, f64)> {
+fn bytes_over_time(samples: &[GossipSample]) -> Vec<(f64, f64)> {
     let pairs = samples.windows(2).map(|pair| {
         let time = (pair[1].at - pair[0].at).as_secs_f64();
         (
@@ -199,7 +199,7 @@ fn bytes_over_time(samples: &[Sample]) -> Vec<(f64, f64)> {
 }
 
 /// Returns the caption and the chart of the distributions in `lines`.
-fn distribution_figure(title: &str, lines: &[DiagramLine]) -> anyhow::Result<(Markup, String)> {
+fn distribution_figure(title: &str, lines: &[ChartLine]) -> anyhow::Result<(Markup, String)> {
     Ok((caption(title, lines), charts::distributions(lines, title)?))
 }
 
@@ -207,22 +207,22 @@ fn distribution_figure(title: &str, lines: &[DiagramLine]) -> anyhow::Result<(Ma
 mod tests {
     use super::*;
     use crate::compare::args::CompareArgs;
-    use crate::compare::measurement::Details;
-    use crate::compare::plan::Contestant;
-    use crate::compare::statistics::WindowTally;
+    use crate::compare::measurement::ChartData;
+    use crate::compare::plan::ComparedMode;
+    use crate::compare::statistics::AdmissionStats;
 
     /// The page of a run with `flags` whose upstream received so many requests.
     fn page(flags: &[&str], upstream_received: Option<u64>) -> String {
-        let args = CompareArgs::of(flags);
-        let run = ContestantResult {
-            mode: Contestant::AsItIs,
+        let args = CompareArgs::from_flags(flags);
+        let run = ModeResult {
+            mode: ComparedMode::AsItIs,
             pattern: args.pattern,
             nodes: 3,
             limit: 100,
             window_s: Some(10.0),
             windows: 1,
             clients: 1,
-            tally: WindowTally::default(),
+            tally: AdmissionStats::default(),
             upstream_received,
             upstream_peak: None,
             unanswered: 0,
@@ -233,7 +233,7 @@ mod tests {
             gossip_datagrams_per_second: None,
             convergence_ms: None,
             faults: Vec::new(),
-            details: Details::default(),
+            details: ChartData::default(),
         };
         html(&Comparison::new(&args, vec![run])).unwrap()
     }

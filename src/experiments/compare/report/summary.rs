@@ -7,7 +7,7 @@ use weir_core::WindowLimit;
 use crate::args::duration_argument;
 use crate::compare::args::CompareArgs;
 use crate::compare::fault::Fault;
-use crate::compare::measurement::ContestantResult;
+use crate::compare::measurement::ModeResult;
 use crate::compare::statistics::Percentiles;
 
 /// Everything that was compared.
@@ -18,7 +18,7 @@ pub(crate) struct Comparison {
     /// The version of Weir.
     pub(crate) version: &'static str,
     /// In the order of `--modes`.
-    pub(crate) runs: Vec<ContestantResult>,
+    pub(crate) runs: Vec<ModeResult>,
     /// How long each run lasted, in seconds.
     pub(crate) duration_s: f64,
     /// For the pictures; in words they are in `command`.
@@ -31,7 +31,7 @@ pub(crate) struct Comparison {
 
 impl Comparison {
     /// What `args` came to.
-    pub(crate) fn new(args: &CompareArgs, runs: Vec<ContestantResult>) -> Self {
+    pub(crate) fn new(args: &CompareArgs, runs: Vec<ModeResult>) -> Self {
         Self {
             command: command(args),
             version: env!("CARGO_PKG_VERSION"),
@@ -47,10 +47,10 @@ impl Comparison {
         let mut table = Table::new();
         table.load_style(presets::UTF8_FULL_CONDENSED);
         let runs: Vec<_> = self.runs.iter().map(row).collect();
-        for (place, name) in self.columns().into_iter().enumerate() {
-            let cells = runs.iter().map(|run| run[place].clone());
+        for (index, name) in self.columns().into_iter().enumerate() {
+            let cells = runs.iter().map(|run| run[index].clone());
             let line = std::iter::once(name.to_owned()).chain(cells);
-            if place == 0 {
+            if index == 0 {
                 table.set_header(line);
             } else {
                 table.add_row(line);
@@ -70,11 +70,11 @@ impl Comparison {
 }
 
 /// One run, in the order of [`Comparison::columns`].
-pub(crate) fn row(run: &ContestantResult) -> Vec<String> {
+pub(crate) fn row(run: &ModeResult) -> Vec<String> {
     cells(run).into_iter().map(|(_, cell)| cell).collect()
 }
 
-fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
+fn cells(run: &ModeResult) -> Vec<(&'static str, String)> {
     let tally = &run.tally;
     let both = |times: Option<Percentiles>| {
         times.map_or_else(
@@ -83,7 +83,7 @@ fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
         )
     };
     let rate =
-        |rate: Option<f64>, of: f64| rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / of));
+        |rate: Option<f64>, divisor: f64| rate.map_or_else(|| "–".to_owned(), |rate| format!("{:.1}", rate / divisor));
     let (limit, worst) = match run.windows {
         0 => ("exact limiter", "worst client"),
         _ => ("limit", "worst window"),
@@ -91,7 +91,7 @@ fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
     let mut cells = vec![
         ("mode", run.mode.to_string()),
         ("offered", tally.offered.to_string()),
-        (limit, (run.allowance() * run.windows.max(1) as u64).to_string()),
+        (limit, (run.total_limit() * run.windows.max(1) as u64).to_string()),
         ("admitted", tally.admitted.to_string()),
         ("ratio", format!("{:.3}", tally.ratio)),
         (worst, format!("{:.3}", tally.worst_window_ratio)),
@@ -114,7 +114,7 @@ fn cells(run: &ContestantResult) -> Vec<(&'static str, String)> {
 /// The command that compares the same again.
 fn command(args: &CompareArgs) -> String {
     let mut words = vec!["weir compare".to_owned()];
-    let mut flag = |name: &str, value: String| words.push(format!("--{name} {}", quoted(&value)));
+    let mut flag = |name: &str, value: String| words.push(format!("--{name} {}", shell_quote(&value)));
 
     if args.targets.is_empty() {
         flag("nodes", args.nodes.to_string());
@@ -122,7 +122,7 @@ fn command(args: &CompareArgs) -> String {
         flag("target", args.targets.join(","));
     }
     flag("limit", args.limit.to_string());
-    if let Some(delay) = args.slot_time() {
+    if let Some(delay) = args.response_time() {
         flag("upstream-delay", duration_argument(delay));
     }
     flag("limit-by", args.limit_by.to_string());
@@ -130,21 +130,21 @@ fn command(args: &CompareArgs) -> String {
     flag("duration", duration_argument(args.duration));
     flag("pattern", args.pattern.to_string());
     flag("clients", args.clients.to_string());
-    flag("modes", joined(&args.modes));
+    flag("modes", comma_separated(&args.modes));
     for (name, value) in [("redis", &args.redis), ("admin", &args.admin)] {
         if let Some(value) = value {
             flag(name, value.clone());
         }
     }
     if !args.faults.is_empty() {
-        flag("fault", joined(&args.faults));
+        flag("fault", comma_separated(&args.faults));
     }
     flag("seed", args.seed.to_string());
     words.join(" ")
 }
 
 /// `value` as a shell takes it for one word.
-fn quoted(value: &str) -> String {
+fn shell_quote(value: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.,:/@%+=".contains(&byte);
     if value.bytes().all(is_plain) {
         return value.to_owned();
@@ -152,6 +152,6 @@ fn quoted(value: &str) -> String {
     format!("'{}'", value.replace('\'', "'\\''"))
 }
 
-fn joined(values: &[impl ToString]) -> String {
+fn comma_separated(values: &[impl ToString]) -> String {
     Vec::from_iter(values.iter().map(ToString::to_string)).join(",")
 }

@@ -1,16 +1,16 @@
 //! The route of one Ingress path, before the routes of its host are ordered.
 
-use super::precedence::Claim;
+use super::precedence::PathClaim;
 use crate::ingress::resource::Ingress;
-use crate::ingress::routes::Role;
+use crate::ingress::routes::RouteSource;
 use crate::route_model::Route;
 
 /// The route of one path, before the routes of its host are ordered.
-pub(crate) struct Draft<'i, 'o> {
+pub(crate) struct RouteDraft<'i, 'o> {
     pub(crate) ingress: &'i Ingress<'o>,
-    pub(crate) role: Role,
+    pub(crate) role: RouteSource,
     /// Routes with a higher rank come first.
     pub(crate) rank: (usize, String),
-    pub(crate) claim: Option<Claim<'i>>,
+    pub(crate) claim: Option<PathClaim<'i>>,
     pub(crate) route: Route<'o>,
 }

@@ -10,5 +10,5 @@ mod path_set;
 pub(super) mod precedence;
 pub(super) mod shared_hosts;
 
-pub(super) use draft::Draft;
-pub(super) use precedence::Claim;
+pub(super) use draft::RouteDraft;
+pub(super) use precedence::PathClaim;

@@ -5,34 +5,34 @@ use weir_config::{Pattern, literal_prefix};
 use crate::route_model::Path;
 
 /// What follows the literal prefix in the usual regular expressions for all paths that start with it.
-const ANY_ENDING: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
+const PREFIX_ENDINGS: [&str; 7] = ["", ".*", "(.*)", "(.*)?", "/?", "/?.*", "/?(.*)"];
 
 /// The same for those that match whole segments.
-const ANY_SEGMENTS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
+const SEGMENT_ENDINGS: [&str; 5] = ["(/|$)", "(/|$).*", "(/|$)(.*)", "($|/)(.*)", "(?:/|$)(.*)"];
 
 /// The request paths of one match.
-pub(crate) struct Area<'p> {
+pub(crate) struct PathSet<'p> {
     /// The start of all of them, in lowercase.
     pub(crate) prefix: String,
-    shape: Shape,
+    coverage: Coverage,
     path: &'p Path,
 }
 
 /// Which of the paths that start with the prefix belong to an area.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Shape {
+enum Coverage {
     Exact,
     Segments,
     All,
     Unknown,
 }
 
-impl<'p> Area<'p> {
-    pub(crate) fn of(path: &'p Path) -> Self {
-        let (prefix, shape) = match path {
-            Path::Exact(text) => (text.clone(), Shape::Exact),
-            Path::Prefix(text) if text != "/" => (text.clone(), Shape::Segments),
-            Path::Prefix(text) | Path::Start(text) => (text.clone(), Shape::All),
+impl<'p> PathSet<'p> {
+    pub(crate) fn new(path: &'p Path) -> Self {
+        let (prefix, coverage) = match path {
+            Path::Exact(text) => (text.clone(), Coverage::Exact),
+            Path::Prefix(text) if text != "/" => (text.clone(), Coverage::Segments),
+            Path::Prefix(text) | Path::StartsWith(text) => (text.clone(), Coverage::All),
             Path::Regex(pattern) => analyze(pattern),
         };
         let prefix = if prefix.is_empty() {
@@ -40,15 +40,15 @@ impl<'p> Area<'p> {
         } else {
             prefix.to_ascii_lowercase()
         };
-        Self { prefix, shape, path }
+        Self { prefix, coverage, path }
     }
 
     pub(crate) fn is_exact(&self) -> bool {
-        self.shape == Shape::Exact
+        self.coverage == Coverage::Exact
     }
 
-    pub(crate) fn is_everything(&self) -> bool {
-        self.shape == Shape::All && self.prefix == "/"
+    pub(crate) fn matches_all(&self) -> bool {
+        self.coverage == Coverage::All && self.prefix == "/"
     }
 
     pub(crate) fn is_regex(&self) -> bool {
@@ -56,18 +56,18 @@ impl<'p> Area<'p> {
     }
 
     /// Whether it is written for ACME challenges, instead of merely including their paths.
-    pub(crate) fn names_acme_challenges(&self) -> bool {
-        let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text) | Path::Regex(text)) = self.path;
+    pub(crate) fn is_for_acme(&self) -> bool {
+        let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text) | Path::Regex(text)) = self.path;
         text.replace('\\', "").contains("/acme-challenge")
     }
 
     /// Whether it may have `path`, which is in lowercase.
     pub(crate) fn may_contain(&self, path: &str) -> bool {
         path.strip_prefix(&self.prefix)
-            .is_some_and(|rest| match self.shape {
-                Shape::Exact => rest.is_empty(),
-                Shape::Segments => rest.is_empty() || rest.starts_with('/'),
-                Shape::All | Shape::Unknown => true,
+            .is_some_and(|rest| match self.coverage {
+                Coverage::Exact => rest.is_empty(),
+                Coverage::Segments => rest.is_empty() || rest.starts_with('/'),
+                Coverage::All | Coverage::Unknown => true,
             })
     }
 
@@ -87,23 +87,23 @@ impl<'p> Area<'p> {
 
     /// Whether it has all paths of `other`, apart from their case and from where a segment ends.
     pub(crate) fn covers(&self, other: &Self) -> bool {
-        match self.shape {
-            Shape::Exact => other.is_exact() && self.prefix == other.prefix,
-            Shape::Segments | Shape::All => self.may_contain(&other.prefix),
-            Shape::Unknown => self.path == other.path,
+        match self.coverage {
+            Coverage::Exact => other.is_exact() && self.prefix == other.prefix,
+            Coverage::Segments | Coverage::All => self.may_contain(&other.prefix),
+            Coverage::Unknown => self.path == other.path,
         }
     }
 
     /// Whether both are ways to write the same path, with any path type and with or without a final slash.
     pub(crate) fn is_same_path(&self, other: &Self) -> bool {
-        match self.shape == Shape::Unknown || other.shape == Shape::Unknown {
+        match self.coverage == Coverage::Unknown || other.coverage == Coverage::Unknown {
             true => self.path == other.path,
             false => self.prefix.trim_end_matches('/') == other.prefix.trim_end_matches('/'),
         }
     }
 }
 
-fn analyze(pattern: &str) -> (String, Shape) {
+fn analyze(pattern: &str) -> (String, Coverage) {
     let (prefix, _, inner) = literal_prefix(pattern);
     let is_open_ended = pattern.ends_with(".*");
     // A protected pattern has this form of `$`.
@@ -124,12 +124,12 @@ fn analyze(pattern: &str) -> (String, Shape) {
                     .is_some_and(|ending| endings.contains(&ending))
         })
     };
-    let shape = if is_in(&ANY_ENDING) {
-        Shape::All
-    } else if is_in(&ANY_SEGMENTS) && !prefix.is_empty() {
-        Shape::Segments
+    let coverage = if is_in(&PREFIX_ENDINGS) {
+        Coverage::All
+    } else if is_in(&SEGMENT_ENDINGS) && !prefix.is_empty() {
+        Coverage::Segments
     } else {
-        Shape::Unknown
+        Coverage::Unknown
     };
-    (prefix, shape)
+    (prefix, coverage)
 }

@@ -4,8 +4,8 @@ use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use super::directives::is_redundant_snippet;
-use crate::ingress::settings::{AuthService, Ways};
-use crate::resources::listed;
+use crate::ingress::settings::{AuthService, IngressOptions};
+use crate::resources::split_list;
 use crate::validation::has_all_addresses;
 
 /// nginx variables in `auth-signin` and their placeholders, longest first.
@@ -23,21 +23,21 @@ const VARIABLES: [(&str, &str); 8] = [
 /// Whether the Ingress adds an access rule, or lifts one of the ConfigMap.
 pub(crate) fn has_own_rules(annotations: &Annotations<'_>) -> bool {
     let global = |key| annotations.global(key);
-    let restricts = |list: &str| !has_all_addresses(listed(list));
+    let restricts = |list: &str| !has_all_addresses(split_list(list));
     let allowed = annotations
-        .own("allowlist-source-range")
-        .or(annotations.own("whitelist-source-range"));
+        .explicit("allowlist-source-range")
+        .or(annotations.explicit("whitelist-source-range"));
     ["auth-type", "auth-url", "denylist-source-range"]
         .iter()
-        .any(|name| annotations.own(name).is_some())
+        .any(|name| annotations.explicit(name).is_some())
         || allowed
             .is_some_and(|list| restricts(list) || global("whitelist-source-range").is_some_and(restricts))
         || (annotations.flag("enable-global-auth") == Some(false) && global("global-auth-url").is_some())
 }
 
-pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn source_ranges(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let allowed = annotations
-        .own("allowlist-source-range")
+        .explicit("allowlist-source-range")
         .or(annotations.get("whitelist-source-range"));
     let blocked = annotations.global("block-cidrs");
     let denied = annotations
@@ -45,21 +45,21 @@ pub(crate) fn addresses(annotations: &Annotations<'_>, ways: &mut Ways) {
         .filter(|list| Some(*list) != blocked);
     let mut item = Item::section(annotations.origin);
     for (key, lists) in [("allow", [allowed, None]), ("deny", [denied, blocked])] {
-        let networks = Item::texts(annotations.origin, lists.into_iter().flatten().flat_map(listed));
+        let networks = Item::texts(annotations.origin, lists.into_iter().flatten().flat_map(split_list));
         if !networks.is_empty() {
             item.put(key, networks);
         } else if lists != [None, None] {
-            return ways.close_because("a source range list has no address");
+            return options.close("a source range list has no address");
         }
     }
-    ways.always.push(("ip_restriction", item));
+    options.common_settings.push(("ip_restriction", item));
 }
 
-pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let is_global = annotations.own("auth-url").is_none();
+pub(crate) fn external_auth(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    let is_global = annotations.explicit("auth-url").is_none();
     let get = |name: &str| match is_global {
         true => annotations.global(&format!("global-{name}")),
-        false => annotations.own(name),
+        false => annotations.explicit(name),
     };
     if is_global && annotations.flag("enable-global-auth") == Some(false) {
         return;
@@ -67,22 +67,22 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
     let Some(url) = get("auth-url") else { return };
     // An Ingress of another class must not be able to make Weir call other namespaces or hosts.
     if annotations.defaults.is_none() {
-        return ways.close_because(&format!(
+        return options.close(&format!(
             "`{PREFIX}auth-url` is supported only for Ingresses of ingress-nginx"
         ));
     }
     if annotations
-        .own("auth-snippet")
+        .explicit("auth-snippet")
         .is_some_and(|text| !is_redundant_snippet(text))
     {
-        return ways.close_because(&format!(
+        return options.close(&format!(
             "`{PREFIX}auth-snippet` is not supported and may restrict access (it can only set headers that Weir sends anyway; \
              pass other values in the query of `auth-url`)"
         ));
     }
     let Some(mut service) = AuthService::parse(url, annotations.origin) else {
-        return ways
-            .close_because("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
+        return options
+            .close("`auth-url` must be an HTTP URL whose only variable is `$host`, as its host");
     };
     if let Some(method) = get("auth-method") {
         service.settings.set("method", method);
@@ -90,19 +90,19 @@ pub(crate) fn external_auth(annotations: &Annotations<'_>, ways: &mut Ways) {
     if let Some(names) = get("auth-response-headers") {
         service
             .settings
-            .put("copy_headers", Item::texts(annotations.origin, listed(names)));
+            .put("copy_headers", Item::texts(annotations.origin, split_list(names)));
     }
     if let Some(url) = get("auth-signin") {
         service.settings.set(
             "sign_in",
-            sign_in(url, get("auth-signin-redirect-param").unwrap_or("rd")),
+            sign_in_url(url, get("auth-signin-redirect-param").unwrap_or("rd")),
         );
     }
-    ways.auth = Some(service);
+    options.auth = Some(service);
 }
 
 /// Adds the original URL as `parameter`, unless `url` already has that.
-fn sign_in(url: &str, parameter: &str) -> String {
+fn sign_in_url(url: &str, parameter: &str) -> String {
     let url = VARIABLES
         .iter()
         .fold(url.to_owned(), |url, (variable, placeholder)| {

@@ -3,16 +3,16 @@
 use weir_config::HashBy;
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::{Cookie, Ways};
+use crate::ingress::settings::{SessionCookie, IngressOptions};
 use crate::resources::is_alphanumeric_or;
 
-pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.get("affinity") == Some("cookie") {
-        cookie(annotations, ways);
+        cookie(annotations, options);
     } else if let Some(variable) = annotations.get("upstream-hash-by") {
-        ways.tuning.hash_by = hash_key(variable);
-        if ways.tuning.hash_by.is_none() {
-            ways.lack(
+        options.tuning.hash_by = hash_key(variable);
+        if options.tuning.hash_by.is_none() {
+            options.warn_unsupported(
                 &format!("{PREFIX}upstream-hash-by: {variable}"),
                 "requests are balanced round robin",
             );
@@ -20,19 +20,19 @@ pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     }
 }
 
-fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
+fn cookie(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let name = annotations.get("session-cookie-name").unwrap_or("INGRESSCOOKIE");
     let key = format!("cookie:{name}");
     // The key also becomes part of the upstream's name.
     if key.parse::<HashBy>().is_err() || !is_alphanumeric_or(name, "-_.") {
-        return ways.lack(
+        return options.warn_unsupported(
             &format!("{PREFIX}session-cookie-name: {name}"),
             "requests are balanced round robin",
         );
     }
     let mut attributes = vec!["HttpOnly".to_owned()];
-    let seconds = annotations.number("session-cookie-max-age", ways);
-    let seconds = seconds.or(annotations.number("session-cookie-expires", ways));
+    let seconds = annotations.number("session-cookie-max-age", options);
+    let seconds = seconds.or(annotations.number("session-cookie-expires", options));
     attributes.extend(seconds.map(|seconds| format!("Max-Age={seconds}")));
     for (annotation, attribute) in [
         ("session-cookie-domain", "Domain"),
@@ -44,8 +44,8 @@ fn cookie(annotations: &Annotations<'_>, ways: &mut Ways) {
     if annotations.flag("session-cookie-secure") == Some(true) {
         attributes.push("Secure".to_owned());
     }
-    ways.tuning.hash_by = Some(key);
-    ways.cookie = Some(Cookie {
+    options.tuning.hash_by = Some(key);
+    options.cookie = Some(SessionCookie {
         name: name.to_owned(),
         path: annotations.get("session-cookie-path").map(str::to_owned),
         attributes,

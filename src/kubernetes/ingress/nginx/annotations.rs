@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use weir_config::Origin;
 
-use super::config_map::{Defaults, boolean};
-use crate::ingress::settings::Ways;
+use super::config_map::{Defaults, parse_bool};
+use crate::ingress::settings::IngressOptions;
 use crate::resources::{Name, Objects};
 
 pub(crate) const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 
 /// The annotations of one Ingress, without their prefix and without empty ones.
 pub(crate) struct Annotations<'a> {
-    pub(super) own: BTreeMap<&'a str, &'a str>,
+    pub(super) explicit: BTreeMap<&'a str, &'a str>,
     /// Only for Ingresses that are taken over from ingress-nginx.
     pub(super) defaults: Option<&'a Defaults>,
     pub(super) origin: &'a Origin,
@@ -25,7 +25,7 @@ impl<'a> Annotations<'a> {
     pub(super) fn secret(&self, written: &str) -> Result<Name, String> {
         let (namespace, name) = written.split_once('/').unwrap_or((self.namespace, written));
         let may_cross = self.global("allow-cross-namespace-resources");
-        if namespace != self.namespace && may_cross.and_then(boolean) != Some(true) {
+        if namespace != self.namespace && may_cross.and_then(parse_bool) != Some(true) {
             return Err(format!(
                 "Secret `{written}` is in another namespace, which requires `allow-cross-namespace-resources` in the ConfigMap"
             ));
@@ -40,25 +40,25 @@ impl<'a> Annotations<'a> {
 
     /// The Ingress's value, or else the controller's.
     pub(super) fn get(&self, name: &str) -> Option<&'a str> {
-        self.own(name).or_else(|| self.defaults?.annotation(name))
+        self.explicit(name).or_else(|| self.defaults?.annotation(name))
     }
 
-    pub(super) fn own(&self, name: &str) -> Option<&'a str> {
-        self.own.get(name).copied()
+    pub(super) fn explicit(&self, name: &str) -> Option<&'a str> {
+        self.explicit.get(name).copied()
     }
 
     /// As in ingress-nginx, an invalid boolean counts as absent.
     pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        self.own(name)
-            .and_then(boolean)
-            .or_else(|| boolean(self.defaults?.annotation(name)?))
+        self.explicit(name)
+            .and_then(parse_bool)
+            .or_else(|| parse_bool(self.defaults?.annotation(name)?))
     }
 
     /// Reports an invalid number, which then counts as absent.
-    pub(super) fn number(&self, name: &str, ways: &mut Ways) -> Option<u32> {
+    pub(super) fn number(&self, name: &str, options: &mut IngressOptions) -> Option<u32> {
         let number = self.get(name)?.parse().ok();
         if number.is_none() {
-            ways.told
+            options.warnings
                 .push(format!("`{PREFIX}{name}` is not a whole number; it is ignored"));
         }
         number
@@ -67,7 +67,7 @@ impl<'a> Annotations<'a> {
 
 /// What an access control protects in ingress-nginx.
 #[derive(Clone, Copy)]
-pub(crate) enum Scope {
+pub(crate) enum AccessScope {
     Ingress,
     /// All Ingresses of its hosts.
     Host,

@@ -2,13 +2,13 @@
 //! their own.
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::{Canary, Condition, Ways};
-use crate::route_model::{Compared, WEIGHT_MAX};
+use crate::ingress::settings::{Canary, CanaryCondition, IngressOptions};
+use crate::route_model::{ValueMatch, WEIGHT_MAX};
 
-pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("canary") != Some(true) {
-        if annotations.own.keys().any(|name| name.starts_with("canary-")) {
-            ways.told.push(format!(
+        if annotations.explicit.keys().any(|name| name.starts_with("canary-")) {
+            options.warnings.push(format!(
                 "canary annotations are ignored without `{PREFIX}canary: \"true\"`"
             ));
         }
@@ -16,7 +16,7 @@ pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     }
     let mut conditions = Vec::new();
     let mut add = |header: &str, value, selects_canary| {
-        conditions.push(Condition {
+        conditions.push(CanaryCondition {
             header: header.to_ascii_lowercase(),
             value,
             selects_canary,
@@ -25,12 +25,12 @@ pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
     let switches = [("always", true), ("never", false)];
     if let Some(header) = annotations.get("canary-by-header") {
         if let Some(value) = annotations.get("canary-by-header-value") {
-            add(header, Compared::Exact(value.to_owned()), true);
+            add(header, ValueMatch::Exact(value.to_owned()), true);
         } else if let Some(pattern) = annotations.get("canary-by-header-pattern") {
-            add(header, Compared::Regex(format!(".*(?:{pattern}).*")), true);
+            add(header, ValueMatch::Regex(format!(".*(?:{pattern}).*")), true);
         } else {
             for (word, selects) in switches {
-                add(header, Compared::Exact(word.to_owned()), selects);
+                add(header, ValueMatch::Exact(word.to_owned()), selects);
             }
         }
     }
@@ -39,19 +39,19 @@ pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
         for (word, selects) in switches {
             add(
                 "cookie",
-                Compared::Regex(format!("(?:.*; *)?{name}={word}(?:;.*)?")),
+                ValueMatch::Regex(format!("(?:.*; *)?{name}={word}(?:;.*)?")),
                 selects,
             );
         }
     }
     let weight_total = annotations
-        .number("canary-weight-total", ways)
+        .number("canary-weight-total", options)
         .unwrap_or(0)
         .clamp(100, WEIGHT_MAX);
-    ways.canary = Some(Canary {
+    options.canary = Some(Canary {
         conditions,
         weight: annotations
-            .number("canary-weight", ways)
+            .number("canary-weight", options)
             .unwrap_or(0)
             .min(weight_total),
         weight_total,

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::directives;
 use crate::gateway_api::{NGINX_SETTINGS, services};
-use crate::ingress::settings::{Headers, Ways};
+use crate::ingress::settings::{HeaderChanges, IngressOptions};
 use crate::options::{NginxConfigMap, Options};
 use crate::report::Diagnostics;
-use crate::resources::spec::core::Texts;
+use crate::resources::spec::core::DataObject;
 use crate::resources::{Kind, Objects};
 
 /// Keys that are the default of the annotation with the same name.
@@ -43,7 +43,7 @@ const SUPPORTED: &[&str] = &[
 ];
 
 /// Access controls for all Ingresses that Weir cannot enforce.
-const GUARDS: &[&str] = &[
+const ACCESS_KEYS: &[&str] = &[
     "block-referers",
     "block-user-agents",
     "enable-modsecurity",
@@ -71,7 +71,7 @@ const TOO_LARGE: &str = "too large";
 pub(crate) struct Defaults {
     data: BTreeMap<String, String>,
     /// Why all of them are closed.
-    closed: Option<String>,
+    closed_reason: Option<String>,
     /// The key `whitelist-source-range` is there, but has no address.
     pub(crate) has_empty_allowlist: bool,
 }
@@ -82,14 +82,14 @@ pub(crate) fn nginx_settings(objects: &Objects, options: &Options) -> Option<Str
     if options.nginx_config_map != NginxConfigMap::Standard || !options.take_over.contains("nginx") {
         return None;
     }
-    let Some(Texts { mut data, .. }) = objects.read(Kind::ConfigMap, &options.nginx_config_map.name()) else {
+    let Some(DataObject { mut data, .. }) = objects.parse(Kind::ConfigMap, &options.nginx_config_map.name()) else {
         return options.last_nginx_settings.clone().or_else(|| {
-            let mut service = objects.metadata(Kind::Service, &services::of_ingresses(options))?;
+            let mut service = objects.metadata(Kind::Service, &services::ingress_service(options))?;
             service.annotations.remove(NGINX_SETTINGS)
         });
     };
     let has_effect = |key: &str| {
-        [INHERITED, SUPPORTED, GUARDS, SNIPPETS]
+        [INHERITED, SUPPORTED, ACCESS_KEYS, SNIPPETS]
             .iter()
             .any(|keys| keys.contains(&key))
     };
@@ -108,17 +108,17 @@ fn load(
     diagnostics: &mut Diagnostics,
 ) -> Option<BTreeMap<String, String>> {
     let name = options.nginx_config_map.name();
-    if let Some(found) = objects.read::<Texts>(Kind::ConfigMap, &name) {
+    if let Some(found) = objects.parse::<DataObject>(Kind::ConfigMap, &name) {
         return Some(found.data);
     }
     let Some(copy) = nginx_settings(objects, options) else {
         let is_optional =
-            options.nginx_config_map == NginxConfigMap::Standard || objects.assumes(Kind::ConfigMap, &name);
+            options.nginx_config_map == NginxConfigMap::Standard || objects.is_assumed(Kind::ConfigMap, &name);
         return is_optional.then(BTreeMap::new);
     };
     let data: BTreeMap<String, String> = serde_json::from_str(&copy).ok()?;
     if !data.is_empty() {
-        let service = services::of_ingresses(options);
+        let service = services::ingress_service(options);
         let message = format!(
             "ConfigMap `{name}` was deleted; its last settings stay in force, from the annotation `{NGINX_SETTINGS}` of Service \
              `{service}`; create it again, or name another one in `kubernetes.nginx_config_map`"
@@ -149,8 +149,8 @@ impl Defaults {
         data.retain(|_, value| !value.trim().is_empty());
         let mut ignored = Vec::new();
         for (key, value) in &data {
-            let (key, is_on) = (key.as_str(), boolean(value.trim()) != Some(false));
-            if (GUARDS.contains(&key) && is_on)
+            let (key, is_on) = (key.as_str(), parse_bool(value.trim()) != Some(false));
+            if (ACCESS_KEYS.contains(&key) && is_on)
                 || (SNIPPETS.contains(&key) && !directives::is_harmless(value))
                 || (key == "global-auth-snippet" && !directives::is_redundant_snippet(value))
             {
@@ -162,7 +162,7 @@ impl Defaults {
                     "`{key}` is ignored; configure `proxy.trusted_proxies`, or allowlists and limits see the load balancer's address"
                 );
                 diagnostics.warn((Kind::ConfigMap, name.clone()), message);
-            } else if ![INHERITED, SUPPORTED, GUARDS, CLIENT_ADDRESS]
+            } else if ![INHERITED, SUPPORTED, ACCESS_KEYS, CLIENT_ADDRESS]
                 .iter()
                 .any(|known| known.contains(&key))
             {
@@ -175,7 +175,7 @@ impl Defaults {
         }
         Self {
             data,
-            closed,
+            closed_reason: closed,
             has_empty_allowlist,
         }
     }
@@ -196,23 +196,23 @@ impl Defaults {
     }
 
     /// Applies the settings that have no annotation.
-    pub(crate) fn apply(&self, ways: &mut Ways) {
-        if let Some(reason) = &self.closed {
-            ways.close_because(reason);
+    pub(crate) fn apply(&self, options: &mut IngressOptions) {
+        if let Some(reason) = &self.closed_reason {
+            options.close(reason);
         }
         let status = self.get("http-redirect-code").and_then(|code| code.parse().ok());
-        ways.https_status = status
+        options.https_status = status
             .filter(|status| matches!(status, 301 | 302 | 307 | 308))
-            .or(ways.https_status);
-        ways.hsts = self.hsts();
-        ways.request_headers = Headers::forwarded();
+            .or(options.https_status);
+        options.hsts = self.hsts();
+        options.request_headers = HeaderChanges::forwarded();
         if let Some(snippet) = self.get("location-snippet") {
-            directives::protect_headers(snippet, ways);
+            directives::protect_headers(snippet, options);
         }
     }
 
     fn hsts(&self) -> Option<String> {
-        let flag = |key| self.get(key).and_then(boolean);
+        let flag = |key| self.get(key).and_then(parse_bool);
         let seconds = self
             .get("hsts-max-age")
             .and_then(|seconds| seconds.parse::<u64>().ok());
@@ -228,7 +228,7 @@ impl Defaults {
 }
 
 /// The spellings that Go's `strconv.ParseBool` accepts.
-pub(super) fn boolean(text: &str) -> Option<bool> {
+pub(super) fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "True" | "TRUE" => Some(true),
         "0" | "f" | "F" | "false" | "False" | "FALSE" => Some(false),

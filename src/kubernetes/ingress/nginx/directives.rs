@@ -1,7 +1,7 @@
 //! Parses nginx snippets, and decides whether one can be ignored without opening anything. Unknown directives count as access
 //! controls.
 
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 use crate::resources::matches_wildcard;
 
 /// Directives that cannot deny a request or keep it from its backend. A final `*` matches any ending.
@@ -69,20 +69,20 @@ impl Directive {
     }
 
     /// Keeps clients from forging the request headers that it would set.
-    fn protect_headers(&self, ways: &mut Ways) {
+    fn protect_headers(&self, options: &mut IngressOptions) {
         if let ["proxy_set_header", name, value] = self.words()[..] {
-            ways.request_headers.set_or_remove(name, value);
+            options.request_headers.set_or_remove(name, value);
         }
         self.block
             .iter()
-            .for_each(|directive| directive.protect_headers(ways));
+            .for_each(|directive| directive.protect_headers(options));
     }
 }
 
 /// Keeps clients from forging the request headers that an ignored snippet sets.
-pub(crate) fn protect_headers(snippet: &str, ways: &mut Ways) {
+pub(crate) fn protect_headers(snippet: &str, options: &mut IngressOptions) {
     for directive in parse(snippet).unwrap_or_default() {
-        directive.protect_headers(ways);
+        directive.protect_headers(options);
     }
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
                 }
             }
             '#' => while chars.next_if(|c| *c != '\n').is_some() {},
-            '"' | '\'' => words.push(quoted(&mut chars, first)?),
+            '"' | '\'' => words.push(parse_quoted(&mut chars, first)?),
             c if c.is_whitespace() => {}
             c => {
                 let rest = std::iter::from_fn(|| chars.next_if(|c| !c.is_whitespace() && !";{".contains(*c)));
@@ -145,7 +145,7 @@ pub(crate) fn parse(snippet: &str) -> Option<Vec<Directive>> {
 }
 
 /// The text up to the closing `quote`. As in nginx, a backslash before any other character stays, as in `"\.php$"`.
-fn quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<String> {
+fn parse_quoted(chars: &mut impl Iterator<Item = char>, quote: char) -> Option<String> {
     let mut word = String::new();
     loop {
         match chars.next()? {

@@ -1,61 +1,61 @@
 //! Reads header changes from annotations and from simple snippets.
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::{BUILT_IN, Change, Ways, is_constant};
+use crate::ingress::settings::{BUILT_IN_HEADERS, HeaderChange, IngressOptions, is_constant};
 
-pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     for name in ["upstream-vhost", "x-forwarded-prefix"] {
         match (name, annotations.get(name)) {
             (_, None) | ("upstream-vhost", Some("$host" | "$http_host")) => {}
             (_, Some(value)) if !is_constant(value) => {
-                ways.lack(
+                options.warn_unsupported(
                     &format!("{PREFIX}{name}: {value}"),
                     "use a value without request variables",
                 );
             }
-            ("upstream-vhost", Some(host)) => ways.upstream_host = Some(host.to_owned()),
-            (_, Some(prefix)) => ways.forwarded_prefix = Some(prefix.to_owned()),
+            ("upstream-vhost", Some(host)) => options.upstream_host = Some(host.to_owned()),
+            (_, Some(prefix)) => options.forwarded_prefix = Some(prefix.to_owned()),
         }
     }
 }
 
 /// Applies a snippet that only changes headers. Any other snippet changes nothing, and returns `None`.
-pub(crate) fn apply_snippet(directives: &[Vec<String>], ways: &mut Ways) -> Option<()> {
-    let (mut request, mut response) = (ways.request_headers.clone(), ways.response_headers.clone());
+pub(crate) fn apply_snippet(directives: &[Vec<String>], options: &mut IngressOptions) -> Option<()> {
+    let (mut request, mut response) = (options.request_headers.clone(), options.response_headers.clone());
     let set_or_remove = |value: &str| match value {
-        "" => Change::Remove,
-        _ => Change::Set(value.to_owned()),
+        "" => HeaderChange::Remove,
+        _ => HeaderChange::Set(value.to_owned()),
     };
     for words in directives {
         match words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             [] | ["proxy_http_version", "1.1"] => {}
             ["proxy_set_header", name, value] if is_built_in(name, value) => {}
             ["proxy_set_header" | "grpc_set_header", name, value] => {
-                request.change(name, set_or_remove(value))?;
+                request.apply(name, set_or_remove(value))?;
             }
             ["add_header", name, value] | ["add_header", name, value, "always"] if !value.is_empty() => {
-                response.change(name, Change::Add(vec![value.to_owned()]))?;
+                response.apply(name, HeaderChange::Add(vec![value.to_owned()]))?;
             }
             ["more_set_headers", ref lines @ ..] => {
                 for line in lines {
                     let (name, value) = line.split_once(':')?;
-                    response.change(name.trim(), set_or_remove(value.trim()))?;
+                    response.apply(name.trim(), set_or_remove(value.trim()))?;
                 }
             }
             ["proxy_hide_header" | "more_clear_headers", ref names @ ..] => {
                 for name in names {
-                    response.change(Some(*name).filter(|name| !name.starts_with('-'))?, Change::Remove)?;
+                    response.apply(Some(*name).filter(|name| !name.starts_with('-'))?, HeaderChange::Remove)?;
                 }
             }
             _ => return None,
         }
     }
-    (ways.request_headers, ways.response_headers) = (request, response);
+    (options.request_headers, options.response_headers) = (request, response);
     Some(())
 }
 
 fn is_built_in(name: &str, value: &str) -> bool {
-    BUILT_IN.iter().any(|(known, values)| {
+    BUILT_IN_HEADERS.iter().any(|(known, values)| {
         known.eq_ignore_ascii_case(name) && values.iter().any(|known| known.eq_ignore_ascii_case(value))
     })
 }

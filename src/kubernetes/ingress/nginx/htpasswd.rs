@@ -4,50 +4,50 @@ use weir_auth::HtpasswdUser;
 use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 use crate::resources::Kind;
-use crate::resources::spec::core::Texts;
+use crate::resources::spec::core::DataObject;
 
 /// Stands in for the users of a Secret that `weir check` was not given.
 const ASSUMED_USER: &str = "assumed:{PLAIN}";
 
-pub(crate) fn read(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let users = match annotations.own("auth-type") {
-        Some("basic") => users(annotations, ways),
+pub(crate) fn read(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    let users = match annotations.explicit("auth-type") {
+        Some("basic") => users(annotations, options),
         Some(other) => Err(format!(
             "`{PREFIX}auth-type: {other}` is not supported; use `basic`"
         )),
-        None if annotations.own("auth-secret").is_none() => return,
+        None if annotations.explicit("auth-secret").is_none() => return,
         None => {
             let advice = format!("without `{PREFIX}auth-type`, no password is required, as in ingress-nginx");
-            return ways.advice.push(advice);
+            return options.advisories.push(advice);
         }
     };
     match users {
         Ok(users) => {
             let mut item = Item::section(annotations.origin);
             item.put("users", Item::texts(annotations.origin, users));
-            if let Some(realm) = annotations.own("auth-realm") {
+            if let Some(realm) = annotations.explicit("auth-realm") {
                 item.set("realm", realm);
             }
-            ways.basic_auth = Some(item);
+            options.basic_auth = Some(item);
         }
-        Err(reason) => ways.close_because(&reason),
+        Err(reason) => options.close(&reason),
     }
 }
 
 /// The usable lines of the Secret. The others are reported by position, because they may contain a password.
-fn users(annotations: &Annotations<'_>, ways: &mut Ways) -> Result<Vec<String>, String> {
-    let written = annotations.own("auth-secret");
+fn users(annotations: &Annotations<'_>, options: &mut IngressOptions) -> Result<Vec<String>, String> {
+    let written = annotations.explicit("auth-secret");
     let name =
         annotations.secret(written.ok_or_else(|| format!("`{PREFIX}auth-type` requires `auth-secret`"))?)?;
-    ways.htpasswd_secret = Some(name.clone());
-    if annotations.objects.assumes(Kind::Secret, &name) {
+    options.htpasswd_secret = Some(name.clone());
+    if annotations.objects.is_assumed(Kind::Secret, &name) {
         return Ok(vec![ASSUMED_USER.to_owned()]);
     }
-    let secret = annotations.objects.read::<Texts>(Kind::Secret, &name);
+    let secret = annotations.objects.parse::<DataObject>(Kind::Secret, &name);
     let secret = secret.ok_or_else(|| format!("htpasswd Secret `{name}` not found"))?;
-    let lines: Vec<(String, String)> = match annotations.own("auth-secret-type").unwrap_or("auth-file") {
+    let lines: Vec<(String, String)> = match annotations.explicit("auth-secret-type").unwrap_or("auth-file") {
         "auth-file" => {
             let file = secret.decoded("auth");
             let file =
@@ -70,16 +70,16 @@ fn users(annotations: &Annotations<'_>, ways: &mut Ways) -> Result<Vec<String>, 
         }
     };
     let (mut users, mut skipped) = (Vec::new(), Vec::new());
-    for (place, line) in &lines {
+    for (location, line) in &lines {
         let line = line.trim_end_matches(['\r', '\n']);
         match line.parse::<HtpasswdUser>() {
             _ if line.trim().is_empty() || line.starts_with('#') => {}
             Ok(_) => users.push(line.to_owned()),
-            Err(error) => skipped.push(format!("{place}: {error}")),
+            Err(error) => skipped.push(format!("{location}: {error}")),
         }
     }
     if let Some(first) = skipped.first() {
-        ways.told.push(format!(
+        options.warnings.push(format!(
             "{} of the users in Secret `{name}` cannot log in ({first}); set their passwords with `htpasswd -B`",
             skipped.len()
         ));

@@ -4,16 +4,16 @@ use weir_config::document::Item;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::document::section_of;
-use crate::ingress::settings::Ways;
-use crate::resources::listed;
+use crate::ingress::settings::IngressOptions;
+use crate::resources::split_list;
 
 /// The default `limit-burst-multiplier`.
-const BURST: u64 = 5;
+const BURST_MULTIPLIER: u64 = 5;
 
 /// nginx's `limit_req` is a token bucket, and its `limit_conn` counts the requests in flight. Both count by Ingress and address.
-pub(crate) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
-    let multiplier = annotations.number("limit-burst-multiplier", ways);
-    let multiplier = multiplier.map_or(BURST, u64::from);
+pub(crate) fn rates(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    let multiplier = annotations.number("limit-burst-multiplier", options);
+    let multiplier = multiplier.map_or(BURST_MULTIPLIER, u64::from);
     for (label, period) in [
         ("connections", None),
         ("rpm", Some("minute")),
@@ -24,7 +24,7 @@ pub(crate) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
             None | Some((_, Ok(0))) => continue,
             Some((_, Ok(limit))) => u64::from(limit),
             Some((value, Err(_))) => {
-                ways.lack_limit(&format!("{PREFIX}{name}: {value}"), "use an integer");
+                options.warn_unenforced(&format!("{PREFIX}{name}: {value}"), "use an integer");
                 continue;
             }
         };
@@ -41,40 +41,40 @@ pub(crate) fn rates(annotations: &Annotations<'_>, ways: &mut Ways) {
             .get("limit-allowlist")
             .or(annotations.get("limit-whitelist"))
         {
-            rule.put("exempt", Item::texts(annotations.origin, listed(exempt)));
+            rule.put("exempt", Item::texts(annotations.origin, split_list(exempt)));
         }
-        ways.limits.push((label, rule));
+        options.limits.push((label, rule));
     }
-    if ways.limits.is_empty() {
+    if options.limits.is_empty() {
         return;
     }
     let advice =
         "limits apply to the whole cluster instead of each controller pod, and return 429 instead of 503";
-    ways.advice.push(advice.to_owned());
-    if ways.auth.is_some() || ways.basic_auth.is_some() {
+    options.advisories.push(advice.to_owned());
+    if options.auth.is_some() || options.basic_auth.is_some() {
         let message =
             "limits do not count requests that fail authentication; add a LimitPolicy for failed logins";
-        ways.told.push(message.to_owned());
+        options.warnings.push(message.to_owned());
     }
 }
 
-pub(crate) fn body_size(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn body_size(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let Some(value) = annotations.get("proxy-body-size") else {
         return;
     };
-    match bytes(value) {
+    match parse_size(value) {
         Some(0) => {}
-        Some(bytes) => ways
-            .always
+        Some(bytes) => options
+            .common_settings
             .push(("body_bytes_max", Item::text(annotations.origin, bytes))),
-        None => ways.lack_limit(
+        None => options.warn_unenforced(
             &format!("{PREFIX}proxy-body-size: {value}"),
             "use a size such as `8m`",
         ),
     }
 }
 
-fn bytes(size: &str) -> Option<u64> {
+fn parse_size(size: &str) -> Option<u64> {
     let digits = size.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit: u64 = match &*size.strip_prefix(digits)?.to_ascii_lowercase() {
         "" => 1,

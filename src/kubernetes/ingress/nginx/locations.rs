@@ -6,18 +6,18 @@ use weir_config::document::Item;
 use weir_config::{Origin, Pattern};
 use weir_kong::redirect_to;
 
-use super::annotations::Scope;
+use super::annotations::AccessScope;
 use super::directives::Directive;
 use crate::document::{section_of, text_at};
-use crate::ingress::settings::{Location, Reply, Rewrite, SnippetRoutes};
+use crate::ingress::settings::{Location, LocationResponse, Rewrite, SnippetRoutes};
 use crate::resources::is_alphanumeric_or;
-use crate::route_model::normal;
+use crate::route_model::normalize_path;
 
 /// The most directives of one Ingress. Each rewrite is compared with all others.
 const DIRECTIVES_MAX: usize = 64;
 
 /// The ways to start a URL with the request's own scheme and host.
-const OWN_ORIGINS: [&str; 3] = [
+const SAME_ORIGINS: [&str; 3] = [
     "$scheme://$host",
     "$scheme://$http_host",
     "$scheme://$server_name",
@@ -25,8 +25,8 @@ const OWN_ORIGINS: [&str; 3] = [
 
 impl SnippetRoutes {
     /// Adds a `rewrite` or `location`. `None` if it is not supported.
-    pub(crate) fn add(&mut self, directive: &Directive, scope: Scope) -> Option<()> {
-        let is_host_wide = matches!(scope, Scope::Host);
+    pub(crate) fn add(&mut self, directive: &Directive, scope: AccessScope) -> Option<()> {
+        let is_host_wide = matches!(scope, AccessScope::Host);
         match directive.words()[..] {
             ["rewrite", pattern, target] => self.rewrites.push(rewrite(pattern, target, "", is_host_wide)?),
             ["rewrite", pattern, target, flag] => {
@@ -73,7 +73,7 @@ fn rewrite(pattern: &str, target: &str, flag: &str, is_host_wide: bool) -> Optio
         query: query.map_or(Some(Vec::new()), parameters)?,
         redirect,
         is_host_wide,
-        continues: flag.is_empty(),
+        falls_through: flag.is_empty(),
         keeps_backend: flag == "break" && !is_host_wide,
     })
 }
@@ -96,7 +96,7 @@ fn parameters(query: &str) -> Option<Vec<(String, String)>> {
 
 fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location> {
     match modifier {
-        "" | "=" | "^~" if path.starts_with('/') => normal(path).map(drop).ok()?,
+        "" | "=" | "^~" if path.starts_with('/') => normalize_path(path).map(drop).ok()?,
         "~" | "~*" => Pattern::try_new(path).map(drop).ok()?,
         _ => return None,
     }
@@ -105,14 +105,14 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
         match directive.words()[..] {
             ["return", status] => {
                 let is_supported = |status: &u16| matches!(status, 200 | 204 | 400..=443 | 445..=599);
-                returned = returned.or(Some(Reply::Status(status.parse().ok().filter(is_supported)?)));
+                returned = returned.or(Some(LocationResponse::Status(status.parse().ok().filter(is_supported)?)));
             }
             ["return", status @ ("301" | "302" | "303" | "307" | "308"), url]
                 if !url.contains(['?', '#']) =>
             {
                 let item = redirect(url, status.parse().ok()?)
                     .filter(|item| text_at(item, "path").is_some_and(|path| !path.contains('$')))?;
-                returned = returned.or(Some(Reply::Redirect(item)));
+                returned = returned.or(Some(LocationResponse::Redirect(item)));
             }
             ["deny", "all"] => access = access.or(Some(403)),
             ["allow", "all"] | ["internal"] => access = access.or(Some(404)),
@@ -124,13 +124,13 @@ fn location(modifier: &str, path: &str, block: &[Directive]) -> Option<Location>
         modifier: modifier.to_owned(),
         path: path.to_owned(),
         // Without a backend, nginx looks for a file, and its image has none.
-        reply: returned.unwrap_or(Reply::Status(access.unwrap_or(404))),
+        response: returned.unwrap_or(LocationResponse::Status(access.unwrap_or(404))),
     })
 }
 
 /// The `redirect` section for `url`, whose path may have variables.
 fn redirect(url: &str, status: u16) -> Option<Item> {
-    let path = OWN_ORIGINS
+    let path = SAME_ORIGINS
         .iter()
         .find_map(|origin| url.strip_prefix(origin))
         .unwrap_or(url);

@@ -5,24 +5,24 @@ use weir_kong::redirect_to;
 
 use super::annotations::{Annotations, PREFIX};
 use crate::document::{put_unless_empty, section_of};
-use crate::ingress::settings::Ways;
-use crate::resources::{Hostname, is_alphanumeric_or, listed};
-use crate::route_model::origin_match;
+use crate::ingress::settings::IngressOptions;
+use crate::resources::{Hostname, is_alphanumeric_or, split_list};
+use crate::route_model::cors_origin_match;
 
 const DEFAULT_CORS_METHODS: &str = "GET,PUT,POST,DELETE,PATCH,OPTIONS";
 const DEFAULT_CORS_HEADERS: &str = "DNT,Keep-Alive,User-Agent,X-Requested-With,If-Modified-Since,Cache-Control,Content-Type,Range,Authorization";
 
-pub(crate) fn https_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn https_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("force-ssl-redirect") == Some(true) {
-        ways.is_https_forced = true;
-        ways.https_status = ways.https_status.or(Some(308));
+        options.is_https_forced = true;
+        options.https_status = options.https_status.or(Some(308));
     } else if annotations.flag("ssl-redirect") == Some(false) {
-        ways.https_status = None;
+        options.https_status = None;
     }
 }
 
 /// A temporary redirect takes precedence over a permanent one.
-pub(crate) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let kinds = [("temporal-redirect", 302), ("permanent-redirect", 301)];
     let Some((name, status, url)) = kinds
         .into_iter()
@@ -31,18 +31,18 @@ pub(crate) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
         return;
     };
     let status = annotations
-        .number(&format!("{name}-code"), ways)
+        .number(&format!("{name}-code"), options)
         .unwrap_or(status);
     let location = url.trim_end_matches("$request_uri");
     if location.contains(['?', '#']) {
-        ways.told.push(format!(
+        options.warnings.push(format!(
             "`{PREFIX}{name}`: the query and fragment of the URL are dropped"
         ));
     }
     let keeps_path = location != url;
     let item = redirect_to(location, status, keeps_path, annotations.origin);
     let Some(mut item) = item.filter(|_| !location.contains('$')) else {
-        return ways.close_because(&format!(
+        return options.close(&format!(
             "`{PREFIX}{name}` must be a URL whose only variable is a final `$request_uri`"
         ));
     };
@@ -54,11 +54,11 @@ pub(crate) fn redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
         item.set("regex", "(/.*)");
         item.set("replacement", format!("/{base}${{1}}"));
     }
-    ways.redirect = Some(item);
+    options.redirect = Some(item);
 }
 
-pub(crate) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
-    ways.has_patterns = annotations.flag("use-regex") == Some(true);
+pub(crate) fn rewrite(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.uses_regex = annotations.flag("use-regex") == Some(true);
     let Some(target) = annotations.get("rewrite-target") else {
         return;
     };
@@ -67,47 +67,47 @@ pub(crate) fn rewrite(annotations: &Annotations<'_>, ways: &mut Ways) {
         .skip(1)
         .any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
     if has_variable || target.contains('?') {
-        ways.close_because(&format!(
+        options.close(&format!(
             "`{PREFIX}rewrite-target` with a query or a named variable is not supported"
         ));
     }
-    ways.nginx_target = Some(target.to_owned());
+    options.nginx_target = Some(target.to_owned());
 }
 
-pub(crate) fn app_root(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn app_root(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let path = annotations.get("app-root").unwrap_or_default();
-    ways.root = Some(section_of(
+    options.app_root = Some(section_of(
         annotations.origin,
         &[("status", &302), ("path", &path)],
     ));
 }
 
-pub(crate) fn www_redirect(annotations: &Annotations<'_>, ways: &mut Ways) {
-    ways.redirects_www = annotations.flag("from-to-www-redirect") == Some(true);
+pub(crate) fn www_redirect(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.redirects_www = annotations.flag("from-to-www-redirect") == Some(true);
 }
 
-pub(crate) fn aliases(annotations: &Annotations<'_>, ways: &mut Ways) {
-    for alias in annotations.get("server-alias").into_iter().flat_map(listed) {
-        match Hostname::read(alias) {
-            Some(host) => ways.aliases.push(host),
-            None => ways.lack(&format!("{PREFIX}server-alias: {alias}"), "use a hostname"),
+pub(crate) fn aliases(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    for alias in annotations.get("server-alias").into_iter().flat_map(split_list) {
+        match Hostname::parse(alias) {
+            Some(host) => options.aliases.push(host),
+            None => options.warn_unsupported(&format!("{PREFIX}server-alias: {alias}"), "use a hostname"),
         }
     }
 }
 
-pub(crate) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn cors(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     if annotations.flag("enable-cors") != Some(true) {
         return;
     }
     let origin = annotations.origin;
     let mut item = Item::section(origin);
-    let origins: Vec<_> = listed(annotations.get("cors-allow-origin").unwrap_or("*")).collect();
+    let origins: Vec<_> = split_list(annotations.get("cors-allow-origin").unwrap_or("*")).collect();
     if origins.contains(&"*") {
         item.set("origins", "*");
     } else {
         let (valid, invalid): (Vec<_>, Vec<_>) = origins.into_iter().partition(|text| is_origin(text));
         for text in invalid {
-            ways.told.push(format!(
+            options.warnings.push(format!(
                 "`{PREFIX}cors-allow-origin`: invalid origin `{text}` is skipped"
             ));
         }
@@ -116,7 +116,7 @@ pub(crate) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
         }
         item.put(
             "origins",
-            Item::list(origin, valid.iter().map(|text| origin_match(text, origin))),
+            Item::list(origin, valid.iter().map(|text| cors_origin_match(text, origin))),
         );
         // Browsers reject credentials for the origin `*`.
         item.set(
@@ -130,12 +130,12 @@ pub(crate) fn cors(annotations: &Annotations<'_>, ways: &mut Ways) {
         ("exposed_headers", "cors-expose-headers", None),
     ] {
         let list = annotations.get(name).or(annotations.defaults.and(default));
-        let texts = list.into_iter().flat_map(listed).filter(|text| *text != "*");
+        let texts = list.into_iter().flat_map(split_list).filter(|text| *text != "*");
         put_unless_empty(&mut item, key, Item::texts(origin, texts));
     }
-    let max_age = annotations.number("cors-max-age", ways).unwrap_or(1_728_000);
+    let max_age = annotations.number("cors-max-age", options).unwrap_or(1_728_000);
     item.set("max_age", format!("{max_age}s"));
-    ways.always.push(("cors", item));
+    options.common_settings.push(("cors", item));
 }
 
 fn is_origin(text: &str) -> bool {

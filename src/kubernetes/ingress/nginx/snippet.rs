@@ -1,16 +1,16 @@
 //! Applies a snippet that only changes headers, rewrites paths or answers requests.
 
-use super::annotations::Scope;
+use super::annotations::AccessScope;
 use super::directives::{Directive, parse, protect_headers};
 use super::headers::apply_snippet;
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 
 /// Directives that only concern nginx's own version header and error log.
 const NO_EFFECT: [&str; 2] = ["log_not_found", "server_tokens"];
 
 /// Applies the snippet in `annotation` and returns true, if it only changes headers, or if it has supported rewrites and locations
 /// and is otherwise harmless.
-pub(crate) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Ways) -> bool {
+pub(crate) fn apply(snippet: &str, scope: AccessScope, annotation: &str, options: &mut IngressOptions) -> bool {
     let Some(directives) = parse(snippet) else {
         return false;
     };
@@ -22,7 +22,7 @@ pub(crate) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Wa
             .first()
             .is_some_and(|name| NO_EFFECT.contains(name))
     });
-    let mut routes = ways.snippet_routes.clone();
+    let mut routes = options.snippet_routes.clone();
     if routing
         .iter()
         .any(|directive| routes.add(directive, scope).is_none())
@@ -31,20 +31,20 @@ pub(crate) fn apply(snippet: &str, scope: Scope, annotation: &str, ways: &mut Wa
     }
     // Each location of ingress-nginx has its own request headers, which replace those of the server.
     let is_inherited = |directive: &&Directive| {
-        matches!(scope, Scope::Ingress) || !directive.words[0].ends_with("_set_header")
+        matches!(scope, AccessScope::Ingress) || !directive.words[0].ends_with("_set_header")
     };
     let words: Vec<_> = rest.iter().map(|directive| directive.words.clone()).collect();
-    if !rest.iter().all(is_inherited) || apply_snippet(&words, ways).is_none() {
+    if !rest.iter().all(is_inherited) || apply_snippet(&words, options).is_none() {
         if routing.is_empty() || !rest.iter().all(|directive| directive.is_harmless()) {
             return false;
         }
-        if matches!(scope, Scope::Ingress) {
-            protect_headers(snippet, ways);
+        if matches!(scope, AccessScope::Ingress) {
+            protect_headers(snippet, options);
         }
-        ways.told.push(format!(
+        options.warnings.push(format!(
             "only `rewrite` and `location` in `{annotation}` are applied; its other directives are ignored"
         ));
     }
-    ways.snippet_routes = routes;
+    options.snippet_routes = routes;
     true
 }

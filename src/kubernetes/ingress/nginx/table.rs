@@ -1,17 +1,17 @@
 //! Every annotation of ingress-nginx 1.15, and what Weir does with it. The translation and docs/from-ingress-nginx.md both come
 //! from this table.
 
-use super::annotations::{Annotations, Scope};
+use super::annotations::{Annotations, AccessScope};
 use super::{access, affinity, canary, headers, htpasswd, limits, routing, upstream};
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 use Handling::{Closes, Ignored, NoEffect, Snippet, Supported, Unenforced};
 
 /// Annotations that are handled together.
-pub(crate) struct Row {
+pub(crate) struct AnnotationGroup {
     pub(crate) names: &'static [&'static str],
     pub(crate) handling: Handling,
     /// Values that switch the feature off, so that nothing needs to be reported.
-    pub(crate) neutral: &'static [&'static str],
+    pub(crate) off_values: &'static [&'static str],
     /// A sentence fragment for the manual and, unless the row is supported, for Events.
     pub(crate) note: &'static str,
 }
@@ -19,7 +19,7 @@ pub(crate) struct Row {
 #[derive(Clone, Copy)]
 pub(crate) enum Handling {
     /// Translated by this function, which runs once if any of the names is set.
-    Supported(fn(&Annotations<'_>, &mut Ways)),
+    Supported(fn(&Annotations<'_>, &mut IngressOptions)),
     /// Only tunes nginx, or modifies an annotation that is reported itself.
     NoEffect,
     /// Ignored, with an Event.
@@ -27,30 +27,30 @@ pub(crate) enum Handling {
     /// A limit that is ignored, with an Event and a problem in `weir status`.
     Unenforced,
     /// An access control: requests get 503.
-    Closes(Scope),
+    Closes(AccessScope),
     /// nginx configuration: applied if it only changes headers, rewrites or answers, ignored with an Event if it cannot restrict access, or else like `Closes`.
-    Snippet(Scope),
+    Snippet(AccessScope),
 }
 
-const fn row(names: &'static [&'static str], handling: Handling, note: &'static str) -> Row {
-    Row {
+const fn row(names: &'static [&'static str], handling: Handling, note: &'static str) -> AnnotationGroup {
+    AnnotationGroup {
         names,
         handling,
-        neutral: &[],
+        off_values: &[],
         note,
     }
 }
 
-impl Row {
-    const fn unless(mut self, neutral: &'static [&'static str]) -> Self {
-        self.neutral = neutral;
+impl AnnotationGroup {
+    const fn off_when(mut self, off_values: &'static [&'static str]) -> Self {
+        self.off_values = off_values;
         self
     }
 }
 
 #[rustfmt::skip]
-pub(crate) const TABLE: &[Row] = &[
-    row(&["allowlist-source-range", "whitelist-source-range", "denylist-source-range"], Supported(access::addresses),
+pub(crate) const TABLE: &[AnnotationGroup] = &[
+    row(&["allowlist-source-range", "whitelist-source-range", "denylist-source-range"], Supported(access::source_ranges),
         "an invalid address closes the Ingress"),
     row(&["auth-url", "auth-method", "auth-response-headers", "auth-signin", "auth-signin-redirect-param", "auth-snippet", "enable-global-auth"],
         Supported(access::external_auth), "see [external authentication](#external-authentication)"),
@@ -83,29 +83,29 @@ pub(crate) const TABLE: &[Row] = &[
           "session-cookie-samesite", "session-cookie-secure", "upstream-hash-by"], Supported(affinity::read),
         "`upstream-hash-by` takes one client IP, path, header, cookie or query variable"),
 
-    row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], Closes(Scope::Ingress), "run the firewall in front of Weir").unless(&["false"]),
-    row(&["auth-proxy-set-headers"], Closes(Scope::Ingress), "pass these values in the query of `auth-url`"),
-    row(&["auth-tls-secret", "auth-tls-match-cn"], Closes(Scope::Host), "use a Gateway with client certificate validation"),
-    row(&["configuration-snippet"], Snippet(Scope::Ingress), "use an HTTPRoute with filters"),
-    row(&["server-snippet"], Snippet(Scope::Host), "use an HTTPRoute with filters"),
+    row(&["enable-modsecurity", "enable-owasp-core-rules", "modsecurity-snippet"], Closes(AccessScope::Ingress), "run the firewall in front of Weir").off_when(&["false"]),
+    row(&["auth-proxy-set-headers"], Closes(AccessScope::Ingress), "pass these values in the query of `auth-url`"),
+    row(&["auth-tls-secret", "auth-tls-match-cn"], Closes(AccessScope::Host), "use a Gateway with client certificate validation"),
+    row(&["configuration-snippet"], Snippet(AccessScope::Ingress), "use an HTTPRoute with filters"),
+    row(&["server-snippet"], Snippet(AccessScope::Host), "use an HTTPRoute with filters"),
 
-    row(&["limit-rate", "limit-rate-after"], Unenforced, "bandwidth is not limited").unless(&["0"]),
+    row(&["limit-rate", "limit-rate-after"], Unenforced, "bandwidth is not limited").off_when(&["0"]),
 
-    row(&["satisfy"], Ignored, "requests must pass all access controls").unless(&["all"]),
+    row(&["satisfy"], Ignored, "requests must pass all access controls").off_when(&["all"]),
     row(&["auth-cache-key", "auth-cache-duration"], Ignored, "every request is checked"),
     row(&["auth-request-redirect"], Ignored, "`X-Auth-Request-Redirect` is the request's path and query"),
-    row(&["custom-headers", "connection-proxy-header"], Ignored, "use an HTTPRoute with header filters").unless(&["keep-alive"]),
+    row(&["custom-headers", "connection-proxy-header"], Ignored, "use an HTTPRoute with header filters").off_when(&["keep-alive"]),
     row(&["custom-http-errors", "default-backend"], Ignored, "error responses are not replaced"),
-    row(&["affinity-mode"], Ignored, "some sessions move when pods are added").unless(&["balanced"]),
-    row(&["session-cookie-conditional-samesite-none"], Ignored, "all browsers get the same cookie").unless(&["false"]),
-    row(&["relative-redirects", "use-port-in-redirects"], Ignored, "redirects are absolute, and use port 443 for HTTPS").unless(&["false"]),
-    row(&["proxy-cookie-domain", "proxy-cookie-path", "proxy-redirect-from", "proxy-redirect-to"], Ignored, "response headers are not rewritten").unless(&["off"]),
+    row(&["affinity-mode"], Ignored, "some sessions move when pods are added").off_when(&["balanced"]),
+    row(&["session-cookie-conditional-samesite-none"], Ignored, "all browsers get the same cookie").off_when(&["false"]),
+    row(&["relative-redirects", "use-port-in-redirects"], Ignored, "redirects are absolute, and use port 443 for HTTPS").off_when(&["false"]),
+    row(&["proxy-cookie-domain", "proxy-cookie-path", "proxy-redirect-from", "proxy-redirect-to"], Ignored, "response headers are not rewritten").off_when(&["off"]),
     row(&["proxy-next-upstream", "proxy-next-upstream-timeout", "proxy-next-upstream-tries"], Ignored, "the default retry policy applies"),
-    row(&["load-balance", "upstream-hash-by-subset"], Ignored, "requests are balanced over all pods").unless(&["round_robin", "false"]),
-    row(&["service-upstream"], Ignored, "requests go to the pods instead of the cluster IP").unless(&["false"]),
+    row(&["load-balance", "upstream-hash-by-subset"], Ignored, "requests are balanced over all pods").off_when(&["round_robin", "false"]),
+    row(&["service-upstream"], Ignored, "requests go to the pods instead of the cluster IP").off_when(&["false"]),
     row(&["mirror-target"], Ignored, "use an HTTPRoute with a RequestMirror filter"),
     row(&["ssl-ciphers", "proxy-ssl-ciphers", "proxy-ssl-protocols"], Ignored, "Weir's TLS versions and cipher suites apply"),
-    row(&["enable-access-log"], Ignored, "`access_log` applies to all routes").unless(&["true"]),
+    row(&["enable-access-log"], Ignored, "`access_log` applies to all routes").off_when(&["true"]),
     row(&["enable-opentelemetry"], Ignored, "`tracing` applies to all routes"),
     row(&["stream-snippet"], Ignored, "TCP and UDP are not proxied"),
 
@@ -128,16 +128,16 @@ mod tests {
 
     use super::*;
 
-    fn line(row: &Row) -> String {
+    fn line(row: &AnnotationGroup) -> String {
         let names: Vec<_> = row.names.iter().map(|name| format!("`{name}`")).collect();
         let result = match row.handling {
             Supported(_) => "Supported",
             NoEffect => "No effect",
             Ignored | Unenforced => "Ignored, with an Event",
-            Closes(Scope::Ingress) => "Closes the Ingress",
-            Closes(Scope::Host) => "Closes the host",
-            Snippet(Scope::Ingress) => "[Applied, ignored or closes](#snippets) the Ingress",
-            Snippet(Scope::Host) => "[Applied, ignored or closes](#snippets) the host",
+            Closes(AccessScope::Ingress) => "Closes the Ingress",
+            Closes(AccessScope::Host) => "Closes the host",
+            Snippet(AccessScope::Ingress) => "[Applied, ignored or closes](#snippets) the Ingress",
+            Snippet(AccessScope::Host) => "[Applied, ignored or closes](#snippets) the host",
         };
         format!("| {} | {result} | {} |\n", names.join(", "), row.note)
     }

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use weir_config::Origin;
 
-use super::annotations::{Annotations, PREFIX, Scope};
+use super::annotations::{Annotations, PREFIX, AccessScope};
 use super::config_map::Defaults;
-use super::table::{Handling, Row, TABLE};
+use super::table::{Handling, AnnotationGroup, TABLE};
 use super::{access, canary, directives, snippet};
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 use crate::resources::{Objects, with_prefix};
 
 /// Prefixes that look like that of ingress-nginx: its former one, and those of F5's controller.
 const SIMILAR_PREFIXES: [&str; 3] = ["ingress.kubernetes.io/", "nginx.com/", "nginx.org/"];
 
 /// Parts of the names of annotations that only older versions of ingress-nginx have.
-const RETIRED: [&str; 7] = [
+const OBSOLETE: [&str; 7] = [
     "base-url",
     "global-rate-limit",
     "grpc-backend",
@@ -31,7 +31,7 @@ pub(crate) fn read(
     defaults: Option<&Defaults>,
     (origin, namespace): (&Origin, &str),
     objects: &Objects,
-    ways: &mut Ways,
+    options: &mut IngressOptions,
 ) {
     let is_similar = |key: &&String| SIMILAR_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
     for key in annotations
@@ -39,7 +39,7 @@ pub(crate) fn read(
         .filter(is_similar)
         .filter(|_| defaults.is_some())
     {
-        ways.advice
+        options.advisories
             .push(format!("`{key}` is ignored, as in ingress-nginx"));
     }
     let is_empty = |name: &str| {
@@ -49,7 +49,7 @@ pub(crate) fn read(
     };
 
     let annotations = Annotations {
-        own: with_prefix(annotations, PREFIX),
+        explicit: with_prefix(annotations, PREFIX),
         defaults,
         origin,
         namespace,
@@ -57,27 +57,27 @@ pub(crate) fn read(
     };
     // ingress-nginx ignores the other annotations of a canary.
     if annotations.flag("canary") == Some(true) {
-        return canary::read(&annotations, ways);
+        return canary::read(&annotations, options);
     }
-    annotations.check_empty_values(is_empty, ways);
-    ways.has_own_access_rules = access::has_own_rules(&annotations);
+    annotations.check_empty_values(is_empty, options);
+    options.has_own_access_rules = access::has_own_rules(&annotations);
     if let Some(defaults) = defaults {
-        defaults.apply(ways);
+        defaults.apply(options);
     }
     for row in TABLE {
-        annotations.apply(row, ways);
+        annotations.apply(row, options);
     }
-    for name in annotations.own.keys() {
+    for name in annotations.explicit.keys() {
         if TABLE.iter().any(|row| row.names.contains(name)) {
             continue;
         }
-        if RETIRED.iter().any(|part| name.contains(part)) {
-            ways.lack(
+        if OBSOLETE.iter().any(|part| name.contains(part)) {
+            options.warn_unsupported(
                 &format!("{PREFIX}{name}"),
                 "current versions of ingress-nginx ignore it too",
             );
         } else {
-            ways.advice.push(format!(
+            options.advisories.push(format!(
                 "`{PREFIX}{name}` is not an annotation of ingress-nginx; it is ignored"
             ));
         }
@@ -85,11 +85,11 @@ pub(crate) fn read(
 }
 
 impl Annotations<'_> {
-    fn apply(&self, row: &Row, ways: &mut Ways) {
+    fn apply(&self, row: &AnnotationGroup, options: &mut IngressOptions) {
         let is_active = |value: &&str| {
-            !row.neutral
+            !row.off_values
                 .iter()
-                .any(|neutral| neutral.eq_ignore_ascii_case(value))
+                .any(|off| off.eq_ignore_ascii_case(value))
         };
         for (name, value) in row
             .names
@@ -99,22 +99,22 @@ impl Annotations<'_> {
         {
             let (annotation, note) = (format!("{PREFIX}{name}"), row.note);
             match row.handling {
-                Handling::Supported(translate) => return translate(self, ways),
+                Handling::Supported(translate) => return translate(self, options),
                 Handling::NoEffect => {}
-                Handling::Unenforced => ways.lack_limit(&annotation, note),
-                Handling::Ignored => ways.lack(&annotation, note),
-                Handling::Snippet(scope) if snippet::apply(value, scope, &annotation, ways) => {}
+                Handling::Unenforced => options.warn_unenforced(&annotation, note),
+                Handling::Ignored => options.warn_unsupported(&annotation, note),
+                Handling::Snippet(scope) if snippet::apply(value, scope, &annotation, options) => {}
                 Handling::Snippet(scope) if directives::is_harmless(value) => {
-                    if matches!(scope, Scope::Ingress) {
-                        directives::protect_headers(value, ways);
+                    if matches!(scope, AccessScope::Ingress) {
+                        directives::protect_headers(value, options);
                     }
-                    ways.lack(&annotation, &format!("it is ignored; {note}"));
+                    options.warn_unsupported(&annotation, &format!("it is ignored; {note}"));
                 }
                 Handling::Closes(scope) | Handling::Snippet(scope) => {
                     let reason = format!("`{annotation}` is not supported and may restrict access");
-                    ways.close_because(&format!("{reason} ({note})"));
-                    if matches!(scope, Scope::Host) {
-                        ways.closes_host.get_or_insert(annotation);
+                    options.close(&format!("{reason} ({note})"));
+                    if matches!(scope, AccessScope::Host) {
+                        options.host_closed_by.get_or_insert(annotation);
                     }
                 }
             }
@@ -124,7 +124,7 @@ impl Annotations<'_> {
     /// Whether another annotation disables the access control `name`.
     fn is_switched_off(&self, name: &str) -> bool {
         match name {
-            "auth-tls-secret" => self.own("auth-tls-verify-client") == Some("off"),
+            "auth-tls-secret" => self.explicit("auth-tls-verify-client") == Some("off"),
             "enable-owasp-core-rules" | "modsecurity-snippet" => {
                 self.flag("enable-modsecurity") == Some(false)
             }
@@ -133,18 +133,18 @@ impl Annotations<'_> {
     }
 
     /// An unset Helm value yields an empty access rule, which must not open the Ingress unnoticed.
-    fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, ways: &mut Ways) {
+    fn check_empty_values(&self, is_empty: impl Fn(&str) -> bool, options: &mut IngressOptions) {
         let [allowlist, whitelist] = ["allowlist-source-range", "whitelist-source-range"];
-        let has_list = self.own(allowlist).or(self.get(whitelist)).is_some();
+        let has_list = self.explicit(allowlist).or(self.get(whitelist)).is_some();
         // ingress-nginx denies all clients in the first case, even if the ConfigMap has a list.
-        if is_empty(allowlist) && self.own(whitelist).is_none() {
-            ways.close_because(&format!("`{allowlist}` has no address"));
+        if is_empty(allowlist) && self.explicit(whitelist).is_none() {
+            options.close(&format!("`{allowlist}` has no address"));
         } else if !has_list && is_empty(whitelist) {
-            ways.close_because(&format!(
+            options.close(&format!(
                 "`{whitelist}` has no address; to admit all clients, remove it"
             ));
         } else if !has_list && self.defaults.is_some_and(|defaults| defaults.has_empty_allowlist) {
-            ways.close_because(&format!(
+            options.close(&format!(
                 "`{whitelist}` in the ConfigMap has no address; to admit all clients, remove it"
             ));
         }
@@ -158,17 +158,17 @@ impl Annotations<'_> {
             ("auth-tls-secret", self.is_switched_off("auth-tls-secret")),
         ] {
             if is_empty(name) && !is_harmless {
-                ways.close_because(&format!(
+                options.close(&format!(
                     "`{PREFIX}{name}` is empty; set it, or remove it to lift the restriction"
                 ));
                 if name == "auth-tls-secret" {
-                    ways.closes_host = Some(format!("{PREFIX}{name}"));
+                    options.host_closed_by = Some(format!("{PREFIX}{name}"));
                 }
             }
         }
         for name in ["limit-connections", "limit-rpm", "limit-rps"] {
             if is_empty(name) {
-                ways.lack_limit(&format!("{PREFIX}{name}"), "it is empty, so set it or remove it");
+                options.warn_unenforced(&format!("{PREFIX}{name}"), "it is empty, so set it or remove it");
             }
         }
     }

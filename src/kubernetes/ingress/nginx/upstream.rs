@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::annotations::{Annotations, PREFIX};
-use crate::backend::timeout;
-use crate::ingress::settings::{ProxyTls, Ways};
+use crate::backend::timeout_item;
+use crate::ingress::settings::{ProxyTls, IngressOptions};
 
 /// The default read timeout in seconds, of ingress-nginx and of Weir.
 const READ_TIMEOUT: u32 = 60;
@@ -16,67 +16,67 @@ const TUNNEL_TIMEOUT: u32 = 60 * 60;
 const CONNECT_TIMEOUT_MAX: u32 = 5 * 60;
 const IDLE_TIMEOUT_MAX: u32 = 24 * 60 * 60;
 
-pub(crate) fn protocol(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn protocol(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let protocol = annotations
         .get("backend-protocol")
         .unwrap_or("HTTP")
         .to_ascii_uppercase();
     match &*protocol {
         "HTTP" | "GRPC" => {}
-        "AUTO_HTTP" => ways.follows_listener = true,
-        "HTTPS" | "GRPCS" => ways.is_secure = true,
-        "FCGI" => ways.close_because(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
-        _ => ways.advice.push(format!(
+        "AUTO_HTTP" => options.uses_listener_scheme = true,
+        "HTTPS" | "GRPCS" => options.is_tls = true,
+        "FCGI" => options.close(&format!("`{PREFIX}backend-protocol: FCGI` is not supported")),
+        _ => options.advisories.push(format!(
             "`{PREFIX}backend-protocol: {protocol}` is invalid; as in ingress-nginx, the backend is called over HTTP"
         )),
     }
-    ways.is_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
+    options.is_http2 = matches!(&*protocol, "GRPC" | "GRPCS");
     let secret = annotations
         .get("proxy-ssl-secret")
         .map(|written| annotations.secret(written));
-    ways.proxy_tls = ProxyTls {
+    options.proxy_tls = ProxyTls {
         server_name: annotations.get("proxy-ssl-name").map(str::to_owned),
-        secret: secret.and_then(|secret| secret.map_err(|reason| ways.close_because(&reason)).ok()),
-        verifies: annotations.get("proxy-ssl-verify") == Some("on"),
+        secret: secret.and_then(|secret| secret.map_err(|reason| options.close(&reason)).ok()),
+        verifies_server: annotations.get("proxy-ssl-verify") == Some("on"),
     };
-    if (ways.is_secure || ways.follows_listener) && !ways.proxy_tls.verifies {
+    if (options.is_tls || options.uses_listener_scheme) && !options.proxy_tls.verifies_server {
         let note = "backend certificates are not verified, as in ingress-nginx; create a BackendTLSPolicy to verify them";
-        ways.advice.push(note.to_owned());
+        options.advisories.push(note.to_owned());
     }
 }
 
-pub(crate) fn passthrough(annotations: &Annotations<'_>, ways: &mut Ways) {
-    ways.is_passthrough = annotations.flag("ssl-passthrough") == Some(true);
-    if ways.is_passthrough {
-        ways.advice.push(format!(
+pub(crate) fn passthrough(annotations: &Annotations<'_>, options: &mut IngressOptions) {
+    options.is_passthrough = annotations.flag("ssl-passthrough") == Some(true);
+    if options.is_passthrough {
+        options.advisories.push(format!(
             "ingress-nginx ignores `{PREFIX}ssl-passthrough` unless it runs with `--enable-ssl-passthrough`; if yours does not, remove the annotation"
         ));
     }
 }
 
 /// nginx's read timeout is the longest pause between two reads, before and within the response body.
-pub(crate) fn timeouts(annotations: &Annotations<'_>, ways: &mut Ways) {
+pub(crate) fn timeouts(annotations: &Annotations<'_>, options: &mut IngressOptions) {
     let [connect, read, send] = [
         "proxy-connect-timeout",
         "proxy-read-timeout",
         "proxy-send-timeout",
     ]
-    .map(|name| annotations.number(name, ways).filter(|seconds| *seconds > 0));
-    ways.tuning.connect_seconds = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
+    .map(|name| annotations.number(name, options).filter(|seconds| *seconds > 0));
+    options.tuning.connect_seconds = connect.map(|seconds| seconds.min(CONNECT_TIMEOUT_MAX));
     // One timeout covers both directions, so its default must not undercut the send timeout.
     let read = read.unwrap_or(READ_TIMEOUT.max(send.unwrap_or_default()));
     if read != READ_TIMEOUT {
-        ways.tuning.idle_seconds = Some(read.min(IDLE_TIMEOUT_MAX));
-        let response = timeout(Duration::from_secs(read.into()), annotations.origin);
-        ways.upstream.push(("response_timeout", response));
+        options.tuning.idle_seconds = Some(read.min(IDLE_TIMEOUT_MAX));
+        let response = timeout_item(Duration::from_secs(read.into()), annotations.origin);
+        options.forward_settings.push(("response_timeout", response));
     }
     if read > TUNNEL_TIMEOUT {
-        ways.advice.push(format!(
+        options.advisories.push(format!(
             "to keep idle WebSockets open for the {read} seconds of `{PREFIX}proxy-read-timeout`, raise `proxy.tunnel_timeout`"
         ));
     }
     if send.is_some_and(|send| send != read) {
-        ways.lack(
+        options.warn_unsupported(
             &format!("{PREFIX}proxy-send-timeout"),
             "the read timeout also applies to sending",
         );

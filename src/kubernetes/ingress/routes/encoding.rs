@@ -11,10 +11,10 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::ast::{self, AssertionKind, Ast, RepetitionKind, Span};
 use regex_syntax::hir::{Class, Hir, HirKind};
 
-use crate::route_model::{Action, Match, Path, Rule, normal};
+use crate::route_model::{Action, Match, Path, Rule, normalize_path};
 
 /// The most characters with two spellings in a literal path. Each doubles its matches, of which a route can have 64.
-const AMBIGUOUS_MAX: usize = 3;
+const AMBIGUOUS_BYTES_MAX: usize = 3;
 
 /// The most matches of one route.
 const MATCHES_MAX: usize = 64;
@@ -38,7 +38,7 @@ fn is_ambiguous(byte: u8) -> bool {
 }
 
 /// Encodes the bytes of a literal path that requests must encode. `?` and `#` are errors unless `is_nginx`.
-pub(crate) fn encoded(path: &str, is_nginx: bool) -> String {
+pub(crate) fn percent_encode(path: &str, is_nginx: bool) -> String {
     let spelled = |byte: u8| match byte {
         b' ' | 0x80.. => format!("%{byte:02X}"),
         b'?' | b'#' if is_nginx => format!("%{byte:02X}"),
@@ -47,11 +47,11 @@ pub(crate) fn encoded(path: &str, is_nginx: bool) -> String {
     path.bytes().map(spelled).collect()
 }
 
-/// If no route can have the [`encoded`] literal `path`, returns its longest prefix that one can have.
+/// If no route can have the [`percent_encode`] literal `path`, returns its longest prefix that one can have.
 pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
     /// Leaves room for other spellings within the limit of a route's path.
     const BYTES_MAX: usize = 1000;
-    let has_invalid_escape = normal(path).is_err();
+    let has_invalid_escape = normalize_path(path).is_err();
     let is_supported =
         |byte: u8| can_be_raw(byte) && !b"\"<>^`{|}".contains(&byte) && !(byte == b'%' && has_invalid_escape);
     let length = path
@@ -68,47 +68,47 @@ pub(crate) fn supported_prefix(path: &str) -> Option<&str> {
 }
 
 /// Whether a literal path has too many spellings to list.
-pub(crate) fn has_too_many_spellings(path: &str) -> bool {
-    path.bytes().filter(|byte| is_ambiguous(*byte)).count() > AMBIGUOUS_MAX
+pub(crate) fn has_too_many_encodings(path: &str) -> bool {
+    path.bytes().filter(|byte| is_ambiguous(*byte)).count() > AMBIGUOUS_BYTES_MAX
 }
 
 /// A match for each spelling of `path`.
 pub(crate) fn matches(path: &Path) -> Vec<Match> {
-    spellings(path).into_iter().map(Match::from).collect()
+    path_encodings(path).into_iter().map(Match::from).collect()
 }
 
 /// Matches a literal path with escapes as nginx reads it: `/a%20b` is the decoded form of the request `/a%2520b`. `path` is the
 /// translation of `written`, which takes the escapes as those of the request.
 pub(crate) fn literal_percent_matches(path: &Path, written: &str) -> Vec<Match> {
-    let text = encoded(&written.replace('%', "%25"), true);
+    let text = percent_encode(&written.replace('%', "%25"), true);
     if !written.contains('%') || supported_prefix(&text).is_some() {
         return Vec::new();
     }
     let literal = match path {
-        Path::Exact(_) => normal(&text).map(Path::Exact),
-        Path::Prefix(_) => normal(text.trim_end_matches('/')).map(Path::Prefix),
-        Path::Start(_) => normal(&text).map(Path::Start),
+        Path::Exact(_) => normalize_path(&text).map(Path::Exact),
+        Path::Prefix(_) => normalize_path(text.trim_end_matches('/')).map(Path::Prefix),
+        Path::StartsWith(_) => normalize_path(&text).map(Path::StartsWith),
         Path::Regex(_) => return Vec::new(),
     };
     literal.iter().flat_map(matches).collect()
 }
 
 /// All spellings of `path`, starting with itself. Only itself if it is a regular expression or has too many.
-fn spellings(path: &Path) -> Vec<Path> {
+fn path_encodings(path: &Path) -> Vec<Path> {
     let (text, variant): (_, fn(String) -> Path) = match path {
         Path::Exact(text) => (text, Path::Exact),
         Path::Prefix(text) => (text, Path::Prefix),
-        Path::Start(text) => (text, Path::Start),
+        Path::StartsWith(text) => (text, Path::StartsWith),
         Path::Regex(_) => return vec![path.clone()],
     };
-    match has_too_many_spellings(text) {
+    match has_too_many_encodings(text) {
         true => vec![path.clone()],
-        false => all_spellings(text).into_iter().map(variant).collect(),
+        false => all_encodings(text).into_iter().map(variant).collect(),
     }
 }
 
 /// All spellings of `text`, starting with itself.
-fn all_spellings(text: &str) -> Vec<String> {
+fn all_encodings(text: &str) -> Vec<String> {
     let mut all = vec![text.to_owned()];
     // From the end, so that the earlier positions stay valid.
     let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
@@ -120,15 +120,15 @@ fn all_spellings(text: &str) -> Vec<String> {
 }
 
 /// Returns a rule that rejects the other spellings of a protected literal path, if it has too many to list.
-pub(crate) fn refuse_spellings(label: &str, path: &Path) -> Option<Rule> {
-    let (Path::Exact(text) | Path::Prefix(text) | Path::Start(text)) = path else {
+pub(crate) fn reject_encodings(label: &str, path: &Path) -> Option<Rule> {
+    let (Path::Exact(text) | Path::Prefix(text) | Path::StartsWith(text)) = path else {
         return None;
     };
     let ambiguous = text.bytes().enumerate().filter(|(_, byte)| is_ambiguous(*byte));
-    let mut later = ambiguous.skip(AMBIGUOUS_MAX);
+    let mut later = ambiguous.skip(AMBIGUOUS_BYTES_MAX);
     // These are longer than any listed spelling of another path that this one is below, and so outrank it.
     let (end, _) = later.next()?;
-    let mut starts = all_spellings(&text[..=end]).split_off(1);
+    let mut starts = all_encodings(&text[..=end]).split_off(1);
     for (at, byte) in later.take(MATCHES_MAX - starts.len()) {
         starts.push(match starts.len() + 1 {
             // The last match covers all remaining characters.
@@ -136,11 +136,11 @@ pub(crate) fn refuse_spellings(label: &str, path: &Path) -> Option<Rule> {
             _ => format!("{}%{byte:02X}", &text[..at]),
         });
     }
-    let matches = starts.into_iter().map(Path::Start).map(Match::from).collect();
+    let matches = starts.into_iter().map(Path::StartsWith).map(Match::from).collect();
     Some(Rule::new(
         format!("{label}-encoded"),
         matches,
-        Action::failing(400),
+        Action::error(400),
     ))
 }
 
@@ -166,10 +166,10 @@ pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> Stri
     let Ok(tree) = ast::parse::Parser::new().parse(&text) else {
         return pattern.to_owned();
     };
-    let visitor = Edits {
+    let visitor = PatternEditor {
         pattern: &text,
         edits: Vec::new(),
-        tail: None,
+        trailing_dot: None,
         unencoded_end: None,
         source,
     };
@@ -181,17 +181,17 @@ pub(crate) fn for_normalized_paths(pattern: &str, source: PatternSource) -> Stri
 }
 
 /// Collects a replacement for each part of a pattern that matches one byte, from left to right.
-struct Edits<'p> {
+struct PatternEditor<'p> {
     pattern: &'p str,
     edits: Vec<(Range<usize>, String)>,
     /// The dot of a final `.*` or `.+`, which matches all spellings as it is.
-    tail: Option<Span>,
+    trailing_dot: Option<Span>,
     /// The offset after the last literal that is never percent-encoded.
     unencoded_end: Option<usize>,
     source: PatternSource,
 }
 
-impl ast::Visitor for Edits<'_> {
+impl ast::Visitor for PatternEditor<'_> {
     type Output = Vec<(Range<usize>, String)>;
     type Err = Infallible;
 
@@ -209,7 +209,7 @@ impl ast::Visitor for Edits<'_> {
                     .all(|byte| b")?$".contains(&byte));
                 let kind = &repetition.op.kind;
                 if is_last && matches!(kind, RepetitionKind::ZeroOrMore | RepetitionKind::OneOrMore) {
-                    self.tail = Some(*repetition.ast.span());
+                    self.trailing_dot = Some(*repetition.ast.span());
                 }
                 None
             }
@@ -220,15 +220,15 @@ impl ast::Visitor for Edits<'_> {
                 // The rest are word boundaries, which take the last digit of an escape for a word character.
                 _ => (self.unencoded_end != Some(range.start)).then(|| "(?:)".to_owned()),
             },
-            Ast::Dot(span) => (self.tail != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
+            Ast::Dot(span) => (self.trailing_dot != Some(**span)).then(|| "(?:[^%]|%..)".to_owned()),
             Ast::Literal(literal) => {
                 let spelled = u8::try_from(literal.c)
                     .ok()
-                    .and_then(|byte| spell_literal(written, byte));
+                    .and_then(|byte| encode_literal(written, byte));
                 self.unencoded_end = spelled.is_none().then_some(range.end);
                 spelled
             }
-            Ast::ClassPerl(_) | Ast::ClassBracketed(_) => spell_class(written),
+            Ast::ClassPerl(_) | Ast::ClassBracketed(_) => encode_class(written),
             _ => None,
         };
         self.edits.extend(replacement.map(|text| (range, text)));
@@ -236,7 +236,7 @@ impl ast::Visitor for Edits<'_> {
     }
 }
 
-fn spell_literal(written: &str, byte: u8) -> Option<String> {
+fn encode_literal(written: &str, byte: u8) -> Option<String> {
     match byte {
         // The pattern may be written for encoded paths, as in `/a%20b`.
         b'%' => Some("(?:%25|%)".to_owned()),
@@ -253,7 +253,7 @@ pub(super) fn parse_bytes(pattern: &str) -> Option<Hir> {
 }
 
 /// Whether the class `written` contains each byte.
-fn members_of(written: &str) -> Option<[bool; 256]> {
+fn class_members(written: &str) -> Option<[bool; 256]> {
     let mut members = [false; 256];
     let mut add = |byte: u8| members[usize::from(byte)] = true;
     match parse_bytes(written)?.kind() {
@@ -270,8 +270,8 @@ fn members_of(written: &str) -> Option<[bool; 256]> {
     Some(members)
 }
 
-fn spell_class(written: &str) -> Option<String> {
-    let class = members_of(written)?;
+fn encode_class(written: &str) -> Option<String> {
+    let class = class_members(written)?;
     let has_percent = class[usize::from(b'%')];
     // An encoded slash is data, as in `[^/]+`.
     let is_member = |byte: &u8| match byte {

@@ -2,88 +2,88 @@
 
 use regex_syntax::ast::Ast;
 use regex_syntax::ast::parse::Parser;
-use weir_config::{Pattern, plain_beginning};
-use weir_kong::beginning;
+use weir_config::{Pattern, required_prefix};
+use weir_kong::prefix_regex;
 
-use super::encoding::{PatternSource, encoded, for_normalized_paths, supported_prefix};
-use super::paths::PathOf;
+use super::encoding::{PatternSource, percent_encode, for_normalized_paths, supported_prefix};
+use super::paths::PathEntry;
 use crate::ingress::resource::Ingress;
 use crate::resources::{Problem, unsupported};
-use crate::route_model::{Path, normal, shortened};
+use crate::route_model::{Path, normalize_path, trim_trailing_slash};
 
 impl Ingress<'_> {
     /// Whether its paths match every spelling of a request: as in nginx, or because a backend takes `/%40me` for a protected `/@me`.
     pub(super) fn matches_decoded(&self) -> bool {
-        self.ways.is_nginx || self.may_restrict_access()
+        self.options.is_nginx || self.may_restrict_access()
     }
 
     /// The regular expression in a path with Kong's marker.
     pub(crate) fn kong_pattern<'p>(&self, path: &'p str) -> Option<&'p str> {
-        let marker = self.ways.regex_prefix.as_deref().unwrap_or("/~");
-        path.strip_prefix(marker).filter(|_| !self.ways.is_nginx)
+        let marker = self.options.regex_prefix.as_deref().unwrap_or("/~");
+        path.strip_prefix(marker).filter(|_| !self.options.is_nginx)
     }
 
     /// What the path matches, and why its requests must be rejected.
-    pub(super) fn matched(
+    pub(super) fn path_match(
         &self,
-        of: &PathOf<'_>,
+        entry: &PathEntry<'_>,
         notes: &mut Vec<String>,
     ) -> Result<(Path, Option<Problem>), Problem> {
-        let (Some(one), Some(written)) = (of.path, of.written()) else {
+        let (Some(one), Some(written)) = (entry.path, entry.path_text()) else {
             return Ok((Path::Prefix("/".to_owned()), None));
         };
         let path = if written.is_empty() { "/" } else { &written };
         // cert-manager's solver uses the type ImplementationSpecific, and must not lose to a regular expression of the same host.
-        if of.is_solver() {
+        if entry.is_acme_solver() {
             return Ok((Path::Exact(path.to_owned()), None));
         }
         let is_exact = one.path_type == "Exact";
         if let Some(pattern) = self.kong_pattern(path).filter(|_| !is_exact) {
-            return Ok(self.regex("", pattern, notes));
+            return Ok(self.regex_match("", pattern, notes));
         }
-        if of.host.has_patterns && (!is_exact || self.ways.is_nginx) {
-            return Ok(self.regex("(?i)", path, notes));
+        if entry.host.has_patterns && (!is_exact || self.options.is_nginx) {
+            return Ok(self.regex_match("(?i)", path, notes));
         }
         // Normalizing it would let it take the requests of another path, which may be protected.
         let is_unreachable = ["//", "/./", "/../"].iter().any(|part| path.contains(part));
-        if is_unreachable && self.ways.is_nginx && !self.may_restrict_access() {
+        if is_unreachable && self.options.is_nginx && !self.may_restrict_access() {
             return Err(unsupported(format!(
                 "path `{path}` is not served: as in nginx, repeated slashes and dot segments match no request"
             )));
         }
-        let path = encoded(path, self.ways.is_nginx);
+        let path = percent_encode(path, self.options.is_nginx);
         if let Some(prefix) = supported_prefix(&path).filter(|_| self.may_restrict_access()) {
             let message = format!(
                 "path `{path}` is not supported; paths that start with `{prefix}` are rejected with 503"
             );
-            return Ok((Path::Start(normal(prefix)?), Some(unsupported(message))));
+            return Ok((Path::StartsWith(normalize_path(prefix)?), Some(unsupported(message))));
         }
         let matched = match &*one.path_type {
-            "Exact" => Path::Exact(normal(&path)?),
-            "Prefix" => Path::Prefix(normal(shortened(&path))?),
-            _ => Path::Start(normal(&path)?),
+            "Exact" => Path::Exact(normalize_path(&path)?),
+            "Prefix" => Path::Prefix(normalize_path(trim_trailing_slash(&path))?),
+            _ => Path::StartsWith(normalize_path(&path)?),
         };
         Ok((matched, None))
     }
 
     /// Matches the paths that start with `pattern`. A protected pattern that cannot be compiled is widened to its literal prefix
     /// and comes with a problem, because its requests would otherwise reach an unprotected path.
-    fn regex(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
+    fn regex_match(&self, flags: &str, pattern: &str, notes: &mut Vec<String>) -> (Path, Option<Problem>) {
         /// Keeps the widened pattern within the size limit.
         const PREFIX_BYTES_MAX: usize = 64;
-        let as_written = |pattern: &str| format!("{flags}{}", beginning(&encoded(pattern, false)));
+        let as_written = |pattern: &str| format!("{flags}{}", prefix_regex(&percent_encode(pattern, false)));
         let whole = |pattern: &str| {
             if !self.matches_decoded() {
                 return as_written(pattern);
             }
             let source = PatternSource {
-                is_nginx: self.ways.is_nginx,
+                is_nginx: self.options.is_nginx,
                 is_protected: self.may_restrict_access(),
             };
             let pattern = for_normalized_paths(pattern, source);
-            format!("{flags}{}", beginning(&pattern))
+            format!("{flags}{}", prefix_regex(&pattern))
         };
-        let regex = match self.ways.is_nginx {
+        let regex = match self.options.is_nginx {
             true => whole(&anchor_first_alternative(&keep_pcre_literals(pattern))),
             false => whole(pattern),
         };
@@ -95,13 +95,13 @@ impl Ingress<'_> {
             return (Path::Regex(regex), None);
         };
         // Kong does not decode reserved characters either, so the other spellings are no reason to close its path.
-        if self.ways.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
+        if self.options.is_kong && Pattern::try_new(&as_written(pattern)).is_ok() {
             notes.push(format!(
                 "path `{pattern}` is too large to match percent-encoded reserved characters too; as in Kong, they match only as written"
             ));
             return (Path::Regex(as_written(pattern)), None);
         }
-        let mut prefix = plain_beginning(pattern);
+        let mut prefix = required_prefix(pattern);
         prefix.truncate(PREFIX_BYTES_MAX);
         let escaped: String = prefix.bytes().map(|byte| format!(r"\x{byte:02x}")).collect();
         let message = format!(

@@ -16,5 +16,5 @@ mod redirects;
 mod rewrites;
 mod snippets;
 
-pub(super) use encoding::has_too_many_spellings;
-pub(super) use paths::{PathOf, Role};
+pub(super) use encoding::has_too_many_encodings;
+pub(super) use paths::{PathEntry, RouteSource};

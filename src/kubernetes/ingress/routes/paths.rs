@@ -1,53 +1,53 @@
 //! Lists the paths and default backends of an Ingress that are served, and reports those that another Ingress takes.
 
-use crate::ingress::hosts::{Host, Hosts};
+use crate::ingress::hosts::{HostSettings, Hosts};
 use crate::ingress::resource::Ingress;
 use crate::report::Diagnostics;
 use crate::resources::spec::ingress::{IngressBackend, IngressPath};
 use crate::route_model::Path;
 
 /// One path of an Ingress, or its default backend for one host.
-pub(crate) struct PathOf<'p> {
+pub(crate) struct PathEntry<'p> {
     pub(crate) label: String,
     pub(crate) host_name: &'p str,
-    pub(crate) host: &'p Host<'p>,
+    pub(crate) host: &'p HostSettings<'p>,
     pub(crate) path: Option<&'p IngressPath>,
-    /// It stands for `path` with a trailing slash; see [`Host::needs_slash_variant`].
-    pub(crate) has_slash: bool,
+    /// It stands for `path` with a trailing slash; see [`HostSettings::needs_slash_variant`].
+    pub(crate) appends_slash: bool,
     /// `None` for the requests of a host that match no path.
     pub(crate) backend: Option<&'p IngressBackend>,
 }
 
-impl PathOf<'_> {
-    pub(crate) fn role(&self) -> Role {
+impl PathEntry<'_> {
+    pub(crate) fn source(&self) -> RouteSource {
         match (self.path, self.backend) {
-            (Some(_), _) => Role::Path,
-            (None, Some(_)) => Role::DefaultBackend,
-            (None, None) => Role::NotFound,
+            (Some(_), _) => RouteSource::Path,
+            (None, Some(_)) => RouteSource::DefaultBackend,
+            (None, None) => RouteSource::NotFound,
         }
     }
 
     /// Whether it is the path of a single HTTP-01 challenge, with a path type that cert-manager uses.
-    pub(super) fn is_solver(&self) -> bool {
+    pub(super) fn is_acme_solver(&self) -> bool {
         self.path
             .is_some_and(|one| one.path_type != "Prefix" && Path::Exact(one.path.clone()).is_acme_challenge())
     }
 
     /// Why an access control of the whole host closes it. Like authentication, that does not apply to a challenge.
-    pub(crate) fn closed_by_host(&self) -> Option<&str> {
-        self.host.closed.as_deref().filter(|_| !self.is_solver())
+    pub(crate) fn host_closed_reason(&self) -> Option<&str> {
+        self.host.closed_reason.as_deref().filter(|_| !self.is_acme_solver())
     }
 
     /// The text of the path; `None` for a default backend.
-    pub(crate) fn written(&self) -> Option<String> {
-        let slash = if self.has_slash { "/" } else { "" };
+    pub(crate) fn path_text(&self) -> Option<String> {
+        let slash = if self.appends_slash { "/" } else { "" };
         Some(format!("{}{slash}", self.path?.path))
     }
 }
 
 /// The source of a route within its Ingress.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum RouteSource {
     Path,
     /// A rewrite or location of a snippet.
     Snippet,
@@ -58,13 +58,13 @@ pub(crate) enum Role {
 
 impl Ingress<'_> {
     /// Paths with a higher rank come first. Among equally long ones, ingress-nginx starts at the end of the alphabet.
-    pub(crate) fn rank(&self, of: &PathOf<'_>) -> (usize, String) {
-        let path = of.written().unwrap_or_default();
-        (path.len(), if self.ways.is_nginx { path } else { String::new() })
+    pub(crate) fn rank(&self, entry: &PathEntry<'_>) -> (usize, String) {
+        let path = entry.path_text().unwrap_or_default();
+        (path.len(), if self.options.is_nginx { path } else { String::new() })
     }
 
     /// Its paths, followed by its default backend or a 404 for each host; and a sentence for each one that another Ingress takes.
-    pub(crate) fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathOf<'p>>, Vec<String>) {
+    pub(crate) fn paths<'p>(&'p self, hosts: &'p Hosts<'p>) -> (Vec<PathEntry<'p>>, Vec<String>) {
         let spec = &self.object.spec;
         let (mut paths, mut shadowed) = (Vec::new(), Vec::new());
         let mut add = |label: String, host_name, path: Option<&'p IngressPath>, backend: Option<_>| {
@@ -72,26 +72,26 @@ impl Ingress<'_> {
                 return;
             };
             if let Some(owner) = host.shadowed_by(self, path) {
-                let what = path.map_or("the default backend".to_owned(), |one| {
+                let subject = path.map_or("the default backend".to_owned(), |one| {
                     format!("path `{}`", one.path)
                 });
                 let host_name = if host_name.is_empty() { "*" } else { host_name };
                 return shadowed.extend(backend.map(|_| {
-                    format!("{what} of host `{host_name}` is not served: as in ingress-nginx, Ingress `{owner}` takes precedence")
+                    format!("{subject} of host `{host_name}` is not served: as in ingress-nginx, Ingress `{owner}` takes precedence")
                 }));
             }
-            let of = |label, has_slash| PathOf {
+            let entry = |label, appends_slash| PathEntry {
                 label,
                 host_name,
                 host,
                 path,
-                has_slash,
+                appends_slash,
                 backend,
             };
             if path.is_some_and(|path| host.needs_slash_variant(self, path)) {
-                paths.push(of(format!("{label}-below"), true));
+                paths.push(entry(format!("{label}-below"), true));
             }
-            paths.push(of(label, false));
+            paths.push(entry(label, false));
         };
         for (number, rule) in spec.rules.iter().enumerate() {
             for (index, path) in rule.http.paths.iter().enumerate() {
@@ -104,7 +104,7 @@ impl Ingress<'_> {
             }
         }
         for (label, host_name) in self.default_hosts() {
-            let answers_rest = |host: &Host<'_>| host.leaves_rest_to(self, host_name);
+            let answers_rest = |host: &HostSettings<'_>| host.is_fallback(self, host_name);
             if spec.default_backend.is_some() || hosts.get(self, host_name).is_some_and(answers_rest) {
                 add(label, host_name, None, spec.default_backend.as_ref());
             }
@@ -113,15 +113,15 @@ impl Ingress<'_> {
     }
 
     /// Messages about its access controls that do not apply as written. `paths` and `shadowed` come from [`Self::paths`].
-    pub(crate) fn unenforced(&self, paths: &[PathOf<'_>], shadowed: &[String]) -> Vec<String> {
-        let shadowed = shadowed.iter().filter(|_| self.ways.is_protected());
+    pub(crate) fn unenforced_messages(&self, paths: &[PathEntry<'_>], shadowed: &[String]) -> Vec<String> {
+        let shadowed = shadowed.iter().filter(|_| self.options.is_protected());
         let shadowed = shadowed
             .map(|message| format!("{message}, so the access control of this Ingress does not apply to it"));
-        let of_hosts = paths.iter().filter_map(|of| match &self.ways.closes_host {
-            None => Some(format!("{}; requests are rejected with 503", of.closed_by_host()?)),
+        let of_hosts = paths.iter().filter_map(|entry| match &self.options.host_closed_by {
+            None => Some(format!("{}; requests are rejected with 503", entry.host_closed_reason()?)),
             Some(annotation) => Some(format!(
                 "`{annotation}` does not protect the older Ingress `{}`, which has the same host in another namespace",
-                of.host.senior?
+                entry.host.older_ingress?
             )),
         });
         shadowed.chain(of_hosts).collect()
@@ -130,27 +130,27 @@ impl Ingress<'_> {
 
 impl Ingress<'_> {
     /// Reports where passthrough for the host of a path differs from ingress-nginx, or defeats a limit.
-    pub(crate) fn report_passthrough(&self, of: &PathOf<'_>, diagnostics: &mut Diagnostics) {
-        let host = of.host_name;
-        if let Some(relay) = of.host.relayed_by {
+    pub(crate) fn report_passthrough(&self, entry: &PathEntry<'_>, diagnostics: &mut Diagnostics) {
+        let host = entry.host_name;
+        if let Some(relay) = entry.host.passthrough_by {
             let message = format!(
                 "it gets no HTTPS requests for `{host}`: TLS is passed through to the older Ingress `{relay}`"
             );
-            self.warn_of_lost_requests(message, diagnostics);
+            self.warn_shadowed(message, diagnostics);
         }
-        match of.host.passthrough.owner(host) {
-            Err(reason) if self.ways.is_passthrough => {
+        match entry.host.passthrough.owner(host) {
+            Err(reason) if self.options.is_passthrough => {
                 let message = format!(
                     "TLS for `{host}` is not passed through, and so needs a certificate, because {reason}"
                 );
                 diagnostics.warn(self.key(), message);
             }
             Ok(Some(owner)) => {
-                if owner == self.object.name && self.ways.restricts_addresses() {
+                if owner == self.object.name && self.options.restricts_addresses() {
                     let message = "unlike in ingress-nginx, the source ranges also apply to TLS passthrough connections";
                     diagnostics.warn(self.key(), message);
                 }
-                if !self.ways.limits.is_empty() {
+                if !self.options.limits.is_empty() {
                     let message =
                         format!("limits do not apply to the TLS passthrough connections of `{host}`");
                     diagnostics.warn_unenforced(self.key(), message);

@@ -6,10 +6,10 @@ use weir_kong::redirect_to;
 
 use super::encoding::parse_bytes;
 use crate::document::{put_all, text_at};
-use crate::ingress::settings::Ways;
+use crate::ingress::settings::IngressOptions;
 use crate::route_model::Path;
 
-impl Ways {
+impl IngressOptions {
     /// Adds the rewrite of the matched `path` to `keys`. `nginx_target` comes from [`Self::target_for`].
     pub(crate) fn rewrite(
         &self,
@@ -19,21 +19,21 @@ impl Ways {
         keys: &mut Vec<(&'static str, Item)>,
     ) {
         let mut rewrite = Item::section(origin);
-        match (self.target.as_deref().or(nginx_target), path) {
+        match (self.rewrite_target.as_deref().or(nginx_target), path) {
             (Some(target), Path::Regex(pattern)) if target.contains('$') => {
                 rewrite.set("regex", pattern);
                 rewrite.set("replacement", replacement(target, pattern));
             }
             // Without groups there is nothing to fill in.
-            (Some(target), _) => rewrite.set("path", rooted(&without_groups(target))),
-            (None, Path::Regex(pattern)) if self.strips => {
+            (Some(target), _) => rewrite.set("path", with_leading_slash(&without_groups(target))),
+            (None, Path::Regex(pattern)) if self.strips_path => {
                 let matched = pattern.strip_suffix(".*").unwrap_or(pattern);
                 rewrite.set("regex", format!("(?:{matched})(?P<rest>.*)"));
                 rewrite.set("replacement", "${rest}");
                 keys.push(("forwarded_prefix", Item::text(origin, true)));
             }
-            (None, Path::Exact(_)) if self.strips => rewrite.set("path", "/"),
-            (None, Path::Prefix(path) | Path::Start(path)) if self.strips && path != "/" => {
+            (None, Path::Exact(_)) if self.strips_path => rewrite.set("path", "/"),
+            (None, Path::Prefix(path) | Path::StartsWith(path)) if self.strips_path && path != "/" => {
                 keys.push(("strip_prefix", Item::text(origin, true)));
                 keys.push(("forwarded_prefix", Item::text(origin, true)));
             }
@@ -43,14 +43,14 @@ impl Ways {
             return;
         }
         match keys.iter_mut().find(|(key, _)| *key == "rewrite") {
-            Some((_, known)) => put_all(known, rewrite.entries()),
+            Some((_, existing)) => put_all(existing, rewrite.entries()),
             None => keys.push(("rewrite", rewrite)),
         }
     }
 }
 
 /// The redirect that nginx sends for a `rewrite-target` that is a URL.
-pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
+pub(crate) fn target_redirect(target: &str, path: &Path, origin: &Origin) -> Option<Item> {
     let mut item = redirect_to(target, 302, false, origin).filter(|_| target.starts_with("http"))?;
     if let Path::Regex(pattern) = path
         && let Some(written) = text_at(&item, "path").filter(|path| path.contains('$'))
@@ -65,7 +65,7 @@ pub(crate) fn redirect_of(target: &str, path: &Path, origin: &Origin) -> Option<
 
 /// `target` in the syntax of a replacement. As in nginx, groups that `pattern` lacks are empty.
 pub(crate) fn replacement(target: &str, pattern: &str) -> String {
-    let mut text = braced(target);
+    let mut text = brace_groups(target);
     if let Some(parsed) = parse_bytes(pattern) {
         for number in parsed.properties().explicit_captures_len() + 1..=9 {
             text = text.replace(&format!("${{{number}}}"), "");
@@ -74,16 +74,16 @@ pub(crate) fn replacement(target: &str, pattern: &str) -> String {
     if text.starts_with('$') {
         text
     } else {
-        rooted(&text)
+        with_leading_slash(&text)
     }
 }
 
-fn rooted(path: &str) -> String {
+fn with_leading_slash(path: &str) -> String {
     format!("/{}", path.strip_prefix('/').unwrap_or(path))
 }
 
 /// Puts braces around group numbers, so that `$1x` means group 1 followed by `x`.
-fn braced(target: &str) -> String {
+fn brace_groups(target: &str) -> String {
     let mut text = String::new();
     let mut letters = target.chars().peekable();
     while let Some(letter) = letters.next() {

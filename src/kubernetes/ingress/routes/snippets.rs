@@ -8,47 +8,47 @@ use std::collections::BTreeSet;
 use regex_syntax::hir::literal::{Extractor, Literal};
 use regex_syntax::hir::{Hir, Look};
 use weir_config::document::Item;
-use weir_config::plain_beginning;
-use weir_kong::beginning;
+use weir_config::required_prefix;
+use weir_kong::prefix_regex;
 
-use super::builder::{NO_BACKEND, finish};
+use super::builder::{NO_BACKEND_STATUS, finish_route};
 use super::encoding::{PatternSource, for_normalized_paths, matches, parse_bytes};
 use super::matching::keep_pcre_literals;
-use super::paths::PathOf;
-use super::redirects::add_plain_matches;
+use super::paths::PathEntry;
+use super::redirects::add_http_matches;
 use super::rewrites::replacement;
-use crate::backend::Backends;
+use crate::backend::Resolver;
 use crate::document::put_all;
 use crate::ingress::resource::Ingress;
-use crate::ingress::settings::{Location, Reply, Rewrite};
+use crate::ingress::settings::{Location, LocationResponse, Rewrite};
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::spec::route::ParentRef;
 use crate::resources::{Problem, unsupported};
-use crate::route_model::{Action, Path, Route, Rule, normal};
+use crate::route_model::{Action, Path, Route, Rule, normalize_path};
 
 impl<'o> Ingress<'o> {
     /// A route for each rewrite and location, on each host of its `paths`.
     pub(crate) fn snippet_routes(
         &self,
-        paths: &[PathOf<'_>],
-        backends: Backends<'_>,
+        paths: &[PathEntry<'_>],
+        backends: Resolver<'_>,
         parent: &ParentRef,
     ) -> Vec<Route<'o>> {
-        let snippets = &self.ways.snippet_routes;
+        let snippets = &self.options.snippet_routes;
         let (mut routes, mut hosts) = (Vec::new(), BTreeSet::new());
-        for of in paths.iter().filter(|of| hosts.insert(of.host_name)) {
-            let Ok(hostnames) = self.hostnames(of.host_name, of.host) else {
+        for entry in paths.iter().filter(|entry| hosts.insert(entry.host_name)) {
+            let Ok(hostnames) = self.hostnames(entry.host_name, entry.host) else {
                 continue;
             };
-            let number = of.label.split('-').next().unwrap_or_default();
+            let number = entry.label.split('-').next().unwrap_or_default();
             for (index, rewrite) in snippets.rewrites.iter().enumerate() {
                 let mut route = self.empty_route(hostnames.clone(), parent);
                 let own: Vec<_> = paths
                     .iter()
-                    .filter(|other| other.host_name == of.host_name)
+                    .filter(|other| other.host_name == entry.host_name)
                     .collect();
-                if rewrite.is_host_wide || own.iter().any(|one| may_reach(one, &prefixes(&rewrite.pattern))) {
-                    self.add_rewrite(
+                if rewrite.is_host_wide || own.iter().any(|one| may_reach(one, &literal_prefixes(&rewrite.pattern))) {
+                    self.add_snippet_rewrite(
                         &mut route,
                         (format!("{number}-rewrite-{index}"), index),
                         &own,
@@ -61,29 +61,29 @@ impl<'o> Ingress<'o> {
                 let mut route = self.empty_route(hostnames.clone(), parent);
                 route
                     .rules
-                    .push(location_rule(format!("{number}-location-{index}"), location, of));
+                    .push(location_rule(format!("{number}-location-{index}"), location, entry));
                 routes.push(route);
             }
         }
-        routes.iter_mut().for_each(finish);
+        routes.iter_mut().for_each(finish_route);
         routes
     }
 
     /// Adds the rules of the rewrite at `index`. `own` has the paths of one host, at least one.
-    fn add_rewrite(
+    fn add_snippet_rewrite(
         &self,
         route: &mut Route<'o>,
         (label, index): (String, usize),
-        own: &[&PathOf<'_>],
-        backends: Backends<'_>,
+        own: &[&PathEntry<'_>],
+        backends: Resolver<'_>,
     ) {
-        let rewrite = &self.ways.snippet_routes.rewrites[index];
-        let pattern = whole(&rewrite.pattern, "");
+        let rewrite = &self.options.snippet_routes.rewrites[index];
+        let pattern = full_path_pattern(&rewrite.pattern, "");
         let matched = Path::Regex(pattern.clone());
         let mut rule = Rule::new(
             label.clone(),
             vec![matched.clone().into()],
-            Action::failing(NO_BACKEND),
+            Action::error(NO_BACKEND_STATUS),
         );
         let mut path = Item::section(&self.origin);
         if rewrite.path.contains('$') {
@@ -97,61 +97,61 @@ impl<'o> Ingress<'o> {
             .and_then(|()| match &rewrite.redirect {
                 Some(redirect) => {
                     put_all(&mut path, redirect.entries());
-                    Ok(Action::redirecting(path))
+                    Ok(Action::redirect(path))
                 }
                 None => {
-                    let target = self.target(index, own)?;
+                    let target = self.rewrite_destination(index, own)?;
                     let root = Path::Prefix("/".to_owned());
                     let mut action = self.action(target, &root, backends, &mut route.unresolved)?;
-                    rule.counted_as = Some(target.label.trim_end_matches("-below").to_owned());
-                    forward_to(&mut action, path, rewrite);
+                    rule.counter_label = Some(target.label.trim_end_matches("-below").to_owned());
+                    apply_rewrite(&mut action, path, rewrite);
                     Ok(action)
                 }
             });
         match action {
-            _ if self.ways.closed.is_some() || own[0].host.closed.is_some() => {}
+            _ if self.options.closed_reason.is_some() || own[0].host.closed_reason.is_some() => {}
             Ok(action) => rule.action = action,
-            Err(problem) => rule.refuse(problem),
+            Err(problem) => rule.reject(problem),
         }
         route.rules.push(rule);
         if !self.add_https_redirect(&mut route.rules, &label, own[0].host.has_tls) {
-            add_plain_matches(&mut route.rules);
+            add_http_matches(&mut route.rules);
         }
     }
 
     /// A rewrite in a `configuration-snippet` must not take the requests of another Ingress.
-    fn check_source(&self, rewrite: &Rewrite, of: &PathOf<'_>) -> Result<(), Problem> {
+    fn check_source(&self, rewrite: &Rewrite, entry: &PathEntry<'_>) -> Result<(), Problem> {
         let is_own = |prefix: &String| {
-            let (certain, possible) = candidates(of, prefix, false);
+            let (certain, possible) = candidate_paths(entry, prefix, false);
             certain.is_some()
                 && certain
                     .into_iter()
                     .chain(possible)
-                    .all(|(ingress, _)| ingress.age == self.age)
+                    .all(|(ingress, _)| ingress.order == self.order)
         };
-        if rewrite.is_host_wide || prefixes(&rewrite.pattern).iter().all(is_own) {
+        if rewrite.is_host_wide || literal_prefixes(&rewrite.pattern).iter().all(is_own) {
             return Ok(());
         }
-        Err(rejected(
+        Err(unsupported_rewrite(
             rewrite,
             "it also matches requests that are not for this Ingress",
         ))
     }
 
     /// The path among `own` that serves the result of the rewrite at `index`.
-    fn target<'p>(&self, index: usize, own: &[&'p PathOf<'p>]) -> Result<&'p PathOf<'p>, Problem> {
-        let rewrite = &self.ways.snippet_routes.rewrites[index];
-        if self.ways.is_passthrough || self.ways.nginx_target.is_some() || self.ways.redirect.is_some() {
-            return Err(rejected(
+    fn rewrite_destination<'p>(&self, index: usize, own: &[&'p PathEntry<'p>]) -> Result<&'p PathEntry<'p>, Problem> {
+        let rewrite = &self.options.snippet_routes.rewrites[index];
+        if self.options.is_passthrough || self.options.nginx_target.is_some() || self.options.redirect.is_some() {
+            return Err(unsupported_rewrite(
                 rewrite,
                 "it cannot be combined with `rewrite-target`, a redirect or TLS passthrough",
             ));
         }
         let start = rewrite.path.split('$').next().unwrap_or_default();
         let starts = match rewrite.keeps_backend {
-            true => prefixes(&rewrite.pattern),
+            true => literal_prefixes(&rewrite.pattern),
             false if self.is_routed_again(index, start, own[0]) => {
-                return Err(rejected(
+                return Err(unsupported_rewrite(
                     rewrite,
                     "another rewrite or location may apply to its result",
                 ));
@@ -160,23 +160,23 @@ impl<'o> Ingress<'o> {
         };
         let mut targets = Vec::new();
         for start in &starts {
-            let (certain, possible) = candidates(own[0], start, *start == rewrite.path);
+            let (certain, possible) = candidate_paths(own[0], start, *start == rewrite.path);
             targets.push(certain);
             targets.extend(possible.into_iter().map(Some));
         }
         let first = targets.first().copied().flatten();
         // Paths of one Ingress with the same backend are interchangeable.
         let is_same = |(ingress, path): (&Ingress<'_>, &IngressPath)| {
-            ingress.age == self.age
+            ingress.order == self.order
                 && first.is_some_and(|(_, first)| first.backend.service == path.backend.service)
         };
         let first = first.filter(|_| targets.iter().all(|target| target.is_some_and(is_same)));
         let found = first.and_then(|(_, path)| {
             own.iter()
-                .find(|of| of.path.is_some_and(|one| std::ptr::eq(one, path)))
+                .find(|entry| entry.path.is_some_and(|one| std::ptr::eq(one, path)))
         });
         found.copied().ok_or_else(|| {
-            rejected(
+            unsupported_rewrite(
                 rewrite,
                 "its result is not always served by one backend of this Ingress",
             )
@@ -184,61 +184,61 @@ impl<'o> Ingress<'o> {
     }
 
     /// Whether a snippet of the host may apply to a result, which begins with `start`, of the rewrite at `index`.
-    fn is_routed_again(&self, index: usize, start: &str, of: &PathOf<'_>) -> bool {
-        let rewrite = &self.ways.snippet_routes.rewrites[index];
+    fn is_routed_again(&self, index: usize, start: &str, entry: &PathEntry<'_>) -> bool {
+        let rewrite = &self.options.snippet_routes.rewrites[index];
         let start = start.to_ascii_lowercase();
         let may_match = |prefix: &String| {
             let prefix = prefix.to_ascii_lowercase();
             start.starts_with(&prefix) || (rewrite.path.contains('$') && prefix.starts_with(&start))
         };
         let mut seen = BTreeSet::new();
-        let mut ingresses = of
+        let mut ingresses = entry
             .host
             .owned_paths()
-            .filter(|(ingress, _)| seen.insert(ingress.age));
+            .filter(|(ingress, _)| seen.insert(ingress.order));
         ingresses.any(|(ingress, _)| {
-            let snippets = &ingress.ways.snippet_routes;
+            let snippets = &ingress.options.snippet_routes;
             // Those of the server run once, and those of a location on each visit.
             let runs_later = |(other, later): &(usize, &Rewrite)| {
-                !later.is_host_wide || (rewrite.is_host_wide && rewrite.continues && *other > index)
+                !later.is_host_wide || (rewrite.is_host_wide && rewrite.falls_through && *other > index)
             };
             let rewrites = snippets
                 .rewrites
                 .iter()
                 .enumerate()
-                .filter(|one| ingress.age == self.age && runs_later(one));
+                .filter(|one| ingress.order == self.order && runs_later(one));
             let locations = snippets
                 .locations
                 .iter()
                 .flat_map(|location| match &*location.modifier {
-                    "~" | "~*" => prefixes(&location.path),
+                    "~" | "~*" => literal_prefixes(&location.path),
                     _ => vec![location.path.clone()],
                 });
             rewrites
-                .flat_map(|(_, later)| prefixes(&later.pattern))
+                .flat_map(|(_, later)| literal_prefixes(&later.pattern))
                 .chain(locations)
                 .any(|prefix| may_match(&prefix))
         })
     }
 }
 
-type Owned<'p> = (&'p Ingress<'p>, &'p IngressPath);
+type OwnedPath<'p> = (&'p Ingress<'p>, &'p IngressPath);
 
 /// The longest path of the host that takes all requests that begin with `start`, and the other paths that may take some of them.
 /// `is_whole` if `start` is the only request.
-fn candidates<'p>(of: &PathOf<'p>, start: &str, is_whole: bool) -> (Option<Owned<'p>>, Vec<Owned<'p>>) {
+fn candidate_paths<'p>(entry: &PathEntry<'p>, start: &str, is_exact: bool) -> (Option<OwnedPath<'p>>, Vec<OwnedPath<'p>>) {
     let fold = |text: &str| {
-        if of.host.has_patterns {
+        if entry.host.has_patterns {
             text.to_ascii_lowercase()
         } else {
             text.to_owned()
         }
     };
     let start = fold(start);
-    let (mut certain, mut possible) = (None::<Owned<'p>>, Vec::new());
-    for (ingress, path) in of.host.owned_paths() {
-        let literal = if of.host.has_patterns {
-            plain_beginning(&path.path)
+    let (mut certain, mut possible) = (None::<OwnedPath<'p>>, Vec::new());
+    for (ingress, path) in entry.host.owned_paths() {
+        let literal = if entry.host.has_patterns {
+            required_prefix(&path.path)
         } else {
             path.path.clone()
         };
@@ -247,9 +247,9 @@ fn candidates<'p>(of: &PathOf<'p>, start: &str, is_whole: bool) -> (Option<Owned
         let takes_all = start
             .strip_prefix(&literal)
             .is_some_and(|rest| match &*path.path_type {
-                _ if of.host.has_patterns => is_literal,
-                "Exact" => is_whole && rest.is_empty(),
-                "Prefix" => literal.ends_with('/') || rest.starts_with('/') || (is_whole && rest.is_empty()),
+                _ if entry.host.has_patterns => is_literal,
+                "Exact" => is_exact && rest.is_empty(),
+                "Prefix" => literal.ends_with('/') || rest.starts_with('/') || (is_exact && rest.is_empty()),
                 _ => true,
             });
         if takes_all && path.path_type != "Exact" {
@@ -257,7 +257,7 @@ fn candidates<'p>(of: &PathOf<'p>, start: &str, is_whole: bool) -> (Option<Owned
                 .filter(|(_, known)| known.path.len() > path.path.len())
                 .or(Some((ingress, path)));
         } else if takes_all
-            || (!is_whole && literal.starts_with(&start))
+            || (!is_exact && literal.starts_with(&start))
             || (!is_literal && start.starts_with(&literal))
         {
             possible.push((ingress, path));
@@ -266,69 +266,69 @@ fn candidates<'p>(of: &PathOf<'p>, start: &str, is_whole: bool) -> (Option<Owned
     (certain, possible)
 }
 
-/// Whether the path `of` may get a request that begins with one of `prefixes`.
-fn may_reach(of: &PathOf<'_>, prefixes: &[String]) -> bool {
-    let own = of
+/// Whether the path `of` may get a request that begins with one of `literal_prefixes`.
+fn may_reach(entry: &PathEntry<'_>, prefixes: &[String]) -> bool {
+    let own = entry
         .path
-        .map(|one| plain_beginning(&one.path).to_ascii_lowercase())
+        .map(|one| required_prefix(&one.path).to_ascii_lowercase())
         .unwrap_or_default();
     let mut prefixes = prefixes.iter().map(|prefix| prefix.to_ascii_lowercase());
-    of.backend.is_some() && prefixes.any(|prefix| prefix.starts_with(&own) || own.starts_with(&prefix))
+    entry.backend.is_some() && prefixes.any(|prefix| prefix.starts_with(&own) || own.starts_with(&prefix))
 }
 
 /// Texts with one of which every path begins that the nginx regular expression `pattern` matches.
-fn prefixes(pattern: &str) -> Vec<String> {
-    let sequence = anchored(pattern).map(|parsed| Extractor::new().extract(&parsed));
+fn literal_prefixes(pattern: &str) -> Vec<String> {
+    let sequence = parse_anchored(pattern).map(|parsed| Extractor::new().extract(&parsed));
     let text = |literal: &Literal| String::from_utf8_lossy(literal.as_bytes()).into_owned();
     let texts = sequence.and_then(|sequence| Some(sequence.literals()?.iter().map(text).collect()));
     texts.unwrap_or_else(|| vec!["/".to_owned()])
 }
 
 /// The parsed `pattern`, if it matches only at the start of a path.
-fn anchored(pattern: &str) -> Option<Hir> {
+fn parse_anchored(pattern: &str) -> Option<Hir> {
     let parsed = parse_bytes(pattern)?;
     let is_anchored = parsed.properties().look_set_prefix().contains(Look::Start);
     is_anchored.then_some(parsed)
 }
 
 /// The pattern for whole normalized paths in which nginx would find `pattern`.
-fn whole(pattern: &str, flags: &str) -> String {
+fn full_path_pattern(pattern: &str, flags: &str) -> String {
     let source = PatternSource {
         is_nginx: true,
         is_protected: true,
     };
     let converted = for_normalized_paths(&keep_pcre_literals(pattern), source);
-    match anchored(pattern) {
-        Some(_) => format!("{flags}{}", beginning(&converted)),
+    match parse_anchored(pattern) {
+        Some(_) => format!("{flags}{}", prefix_regex(&converted)),
         None => format!("{flags}.*?(?:{converted}).*"),
     }
 }
 
-fn location_rule(label: String, location: &Location, of: &PathOf<'_>) -> Rule {
-    let literal = normal(&location.path).unwrap_or_default();
+fn location_rule(label: String, location: &Location, entry: &PathEntry<'_>) -> Rule {
+    let literal = normalize_path(&location.path).unwrap_or_default();
     let path = match &*location.modifier {
         "=" => Path::Exact(literal),
-        "~" => Path::Regex(whole(&location.path, "")),
-        "~*" => Path::Regex(whole(&location.path, "(?i)")),
+        "~" => Path::Regex(full_path_pattern(&location.path, "")),
+        "~*" => Path::Regex(full_path_pattern(&location.path, "(?i)")),
         // A literal path would lose to every regular expression.
-        _ if of.host.has_patterns => Path::Regex(whole(
+        _ if entry.host.has_patterns => Path::Regex(full_path_pattern(
             &format!("^{}", regex_syntax::escape(&location.path)),
             "(?i)",
         )),
-        _ => Path::Start(literal),
+        _ => Path::StartsWith(literal),
     };
-    let action = match &location.reply {
-        Reply::Status(status) => Action::failing(*status),
-        Reply::Redirect(item) => Action::redirecting(item.clone()),
+    let action = match &location.response {
+        LocationResponse::Status(status) => Action::error(*status),
+        LocationResponse::Redirect(item) => Action::redirect(item.clone()),
     };
     let mut rule = Rule::new(label, matches(&path), action);
-    add_plain_matches(std::slice::from_mut(&mut rule));
+    add_http_matches(std::slice::from_mut(&mut rule));
     rule
 }
 
 /// Makes `action` send `path`, a part of a `rewrite` section, and the query of `rewrite` to its backend.
-fn forward_to(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
-    let keys = &mut action.filters.upstream;
+fn apply_rewrite(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
+    let keys = &mut action.filters.forward;
     if let Some(index) = keys.iter().position(|(key, _)| *key == "rewrite")
         && let Some(host) = keys.remove(index).1.take("host")
     {
@@ -346,7 +346,7 @@ fn forward_to(action: &mut Action, mut path: Item, rewrite: &Rewrite) {
     keys.push(("rewrite", path));
 }
 
-fn rejected(rewrite: &Rewrite, reason: &str) -> Problem {
+fn unsupported_rewrite(rewrite: &Rewrite, reason: &str) -> Problem {
     unsupported(format!(
         "`rewrite {}` is not supported, because {reason}; its requests are rejected with 503",
         rewrite.pattern

@@ -1,18 +1,18 @@
 //! Selects the requests of a canary Ingress, by header, cookie or weight.
 
-use crate::route_model::{Action, Backend, Compared, Match, Rule};
+use crate::route_model::{Action, Backend, ValueMatch, Match, Rule};
 
 /// Which requests a canary gets.
 pub(crate) struct Canary {
     /// In order of precedence.
-    pub(crate) conditions: Vec<Condition>,
+    pub(crate) conditions: Vec<CanaryCondition>,
     pub(crate) weight: u32,
     pub(crate) weight_total: u32,
 }
 
-pub(crate) struct Condition {
+pub(crate) struct CanaryCondition {
     pub(crate) header: String,
-    pub(crate) value: Compared,
+    pub(crate) value: ValueMatch,
     pub(crate) selects_canary: bool,
 }
 
@@ -27,7 +27,7 @@ impl Canary {
 
     /// The rules for requests that select `backend` or the main one by header or cookie. They keep the filters of `main`.
     pub(crate) fn conditional_rules(&self, main: &Rule, backend: &Backend) -> Vec<Rule> {
-        let rule = |(index, condition): (usize, &Condition)| {
+        let rule = |(index, condition): (usize, &CanaryCondition)| {
             let matches = main.matches.iter().map(|one| Match {
                 headers: [(condition.header.clone(), condition.value.clone())].into(),
                 ..one.clone()

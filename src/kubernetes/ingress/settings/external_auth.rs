@@ -3,14 +3,14 @@
 use weir_config::Origin;
 use weir_config::document::Item;
 
-use crate::backend::{BackendTls, Backends, Tuning, Upstream};
+use crate::backend::{BackendTls, Resolver, UpstreamOptions, Upstream};
 use crate::document::text_at;
 use crate::resources::spec::route::BackendRef;
 use crate::resources::{Hostname, Kind, Name, Objects, Problem, unsupported};
 
 /// The target of `auth-url`, and the settings of its subrequest.
 pub(crate) struct AuthService {
-    is_secure: bool,
+    is_https: bool,
     /// May be `$host`.
     host: String,
     port: u16,
@@ -20,7 +20,7 @@ pub(crate) struct AuthService {
 
 impl AuthService {
     pub(crate) fn parse(url: &str, origin: &Origin) -> Option<Self> {
-        let (is_secure, rest) = match url.split_once("://")? {
+        let (is_https, rest) = match url.split_once("://")? {
             ("http", rest) => (false, rest),
             ("https", rest) => (true, rest),
             _ => return None,
@@ -28,12 +28,12 @@ impl AuthService {
         let (authority, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let (host, port) = match authority.split_once(':') {
             Some((host, port)) => (host, port.parse().ok()?),
-            None => (authority, if is_secure { 443 } else { 80 }),
+            None => (authority, if is_https { 443 } else { 80 }),
         };
         let mut settings = Item::section(origin);
         settings.set("path", format!("/{}", path.strip_prefix('/').unwrap_or(path)));
         (!path.contains('$')).then(|| Self {
-            is_secure,
+            is_https,
             host: host.trim_end_matches('.').replace("$http_host", "$host"),
             port,
             settings,
@@ -76,30 +76,30 @@ impl AuthService {
         &self,
         host: &str,
         namespace: &str,
-        backends: Backends<'_>,
+        backends: Resolver<'_>,
     ) -> Result<Upstream, Problem> {
         if let Some((service, port)) = self.service(backends.keychain.objects) {
             let reference = BackendRef::service(&service.name, Some(port));
-            let backends = Backends {
-                expects_tls: self.is_secure,
+            let backends = Resolver {
+                expects_tls: self.is_https,
                 ignores_protocol_hints: true,
                 ..backends
             };
             // ingress-nginx needs no ReferenceGrant for a Service in another namespace.
             let mut upstream = backends.upstream(&reference, (Kind::Ingress, &service.namespace))?;
-            if self.is_secure && upstream.tls.is_none() {
-                upstream.secure(BackendTls::with_anybody(&service));
+            if self.is_https && upstream.tls.is_none() {
+                upstream.override_tls(BackendTls::insecure(&service));
             }
             return Ok(upstream);
         }
         let host = self.host.replace("$host", host);
-        let Some(Hostname::Exact(host)) = Hostname::read(&host).filter(|_| host.contains('.')) else {
+        let Some(Hostname::Exact(host)) = Hostname::parse(&host).filter(|_| host.contains('.')) else {
             return Err(unsupported(
                 "`auth-url` must name a Service or a fully qualified host",
             ));
         };
         // Certificate verification keeps the subrequest away from internal endpoints, such as a metadata service.
-        if !self.is_secure && !backends.allows_external_names {
+        if !self.is_https && !backends.allows_external_names {
             return Err(unsupported(
                 "`auth-url` outside the cluster requires HTTPS, or `kubernetes.external_names: true`",
             ));
@@ -107,13 +107,13 @@ impl AuthService {
         Ok(Upstream {
             service: Name::new(namespace, &*host),
             port: self.port,
-            tls: self.is_secure.then(|| BackendTls::verified(host.clone(), None)),
+            tls: self.is_https.then(|| BackendTls::verified(host.clone(), None)),
             external_name: Some(host),
 
-            tuning: Tuning {
-                transport: (self.is_secure != (self.port == 443))
-                    .then(|| if self.is_secure { "tls" } else { "plain" }.to_owned()),
-                ..Tuning::default()
+            tuning: UpstreamOptions {
+                transport: (self.is_https != (self.port == 443))
+                    .then(|| if self.is_https { "tls" } else { "plain" }.to_owned()),
+                ..UpstreamOptions::default()
             },
             ..Upstream::default()
         })

@@ -1,15 +1,15 @@
 //! Changes to request and response headers, with the nginx variables that they may use.
 
 use weir_config::document::Item;
-use weir_config::{Origin, refused_header};
+use weir_config::{Origin, header_change_error};
 
 use crate::document::put_unless_empty;
 
 /// The nginx variables that are constant for one path, in the order of [`Variables`].
-const CONSTANTS: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
+const PATH_VARIABLES: [&str; 4] = ["$namespace", "$ingress_name", "$service_name", "$service_port"];
 
 /// `proxy_set_header` directives that ask for Weir's own behavior.
-pub(crate) const BUILT_IN: [(&str, &[&str]); 7] = [
+pub(crate) const BUILT_IN_HEADERS: [(&str, &[&str]); 7] = [
     (
         "connection",
         &[
@@ -28,15 +28,15 @@ pub(crate) const BUILT_IN: [(&str, &[&str]); 7] = [
     ("x-real-ip", &["$remote_addr"]),
 ];
 
-/// The values of [`CONSTANTS`].
+/// The values of [`PATH_VARIABLES`].
 pub(crate) type Variables<'v> = [&'v str; 4];
 
 /// Changes to the headers of requests or of responses, at most one per name.
 #[derive(Clone, Default)]
-pub(crate) struct Headers(Vec<(String, Change)>);
+pub(crate) struct HeaderChanges(Vec<(String, HeaderChange)>);
 
 #[derive(Clone)]
-pub(crate) enum Change {
+pub(crate) enum HeaderChange {
     Set(String),
     /// Unless a trusted proxy sent it.
     Default(String),
@@ -44,61 +44,61 @@ pub(crate) enum Change {
     Remove,
 }
 
-impl Headers {
+impl HeaderChanges {
     /// The headers that ingress-nginx sends in addition to Weir's own.
     pub(crate) fn forwarded() -> Self {
         let scheme = r#"$(headers["x-forwarded-proto"])"#;
         let port = r#"$(headers["x-forwarded-proto"] == "https" and "443" or "80")"#;
         Self(vec![
-            ("X-Forwarded-Port".to_owned(), Change::Default(port.to_owned())),
-            ("X-Forwarded-Scheme".to_owned(), Change::Set(scheme.to_owned())),
-            ("X-Scheme".to_owned(), Change::Set(scheme.to_owned())),
+            ("X-Forwarded-Port".to_owned(), HeaderChange::Default(port.to_owned())),
+            ("X-Forwarded-Scheme".to_owned(), HeaderChange::Set(scheme.to_owned())),
+            ("X-Scheme".to_owned(), HeaderChange::Set(scheme.to_owned())),
         ])
     }
 
     /// Sets a header, unless a snippet changes it.
     pub(crate) fn set_unless_changed(&mut self, name: &str, value: &str) {
-        if !self.0.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)) {
-            self.0.push((name.to_owned(), Change::Set(value.to_owned())));
+        if !self.0.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name)) {
+            self.0.push((name.to_owned(), HeaderChange::Set(value.to_owned())));
         }
     }
 
     /// Sets a header, or else removes the client's, unless Weir sets it or `value` is the client's anyway.
     pub(crate) fn set_or_remove(&mut self, name: &str, value: &str) {
-        let is_own = BUILT_IN.iter().any(|(known, _)| known.eq_ignore_ascii_case(name))
-            || self.0.iter().any(|(known, _)| known.eq_ignore_ascii_case(name));
+        let is_own = BUILT_IN_HEADERS.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name))
+            || self.0.iter().any(|(existing, _)| existing.eq_ignore_ascii_case(name));
         if !is_own
             && !value.starts_with("$http_")
-            && self.change(name, Change::Set(value.to_owned())).is_none()
+            && self.apply(name, HeaderChange::Set(value.to_owned())).is_none()
         {
             // Fails for the headers that a route cannot change either.
-            let _ = self.change(name, Change::Remove);
+            let _ = self.apply(name, HeaderChange::Remove);
         }
     }
 
-    /// Applies the `change` of a snippet. `None` if no route can do that.
-    pub(crate) fn change(&mut self, name: &str, change: Change) -> Option<()> {
+    /// Applies the `apply` of a snippet. `None` if no route can do that.
+    pub(crate) fn apply(&mut self, name: &str, change: HeaderChange) -> Option<()> {
         let value = match &change {
-            Change::Set(value) | Change::Default(value) => value,
-            Change::Add(values) => values.first()?,
-            Change::Remove => "",
+            HeaderChange::Set(value) | HeaderChange::Default(value) => value,
+            HeaderChange::Add(values) => values.first()?,
+            HeaderChange::Remove => "",
         };
-        if name.contains('*') || !is_constant(value) || refused_header(name, value).is_some() {
+        if name.contains('*') || !is_constant(value) || header_change_error(name, value).is_some() {
             return None;
         }
-        let Some((_, known)) = self
+        let Some((_, existing)) = self
             .0
             .iter_mut()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name))
+            .find(|(existing, _)| existing.eq_ignore_ascii_case(name))
         else {
             self.0.push((name.to_owned(), change));
             return Some(());
         };
-        *known = match (&*known, change) {
-            (Change::Add(first), Change::Add(second)) => Change::Add([&first[..], &second].concat()),
+        *existing = match (&*existing, change) {
+            (HeaderChange::Add(first), HeaderChange::Add(second)) => HeaderChange::Add([&first[..], &second].concat()),
             // `proxy_hide_header` with `add_header` replaces the backend's value.
-            (Change::Remove, Change::Add(mut values)) => Change::Set(values.pop()?),
-            (Change::Add(_), _) | (_, Change::Add(_)) => return None,
+            (HeaderChange::Remove, HeaderChange::Add(mut values)) => HeaderChange::Set(values.pop()?),
+            (HeaderChange::Add(_), _) | (_, HeaderChange::Add(_)) => return None,
             (_, change) => change,
         };
         Some(())
@@ -109,13 +109,13 @@ impl Headers {
         let (mut item, mut removed) = (Item::section(origin), Vec::new());
         for (name, change) in &self.0 {
             let (key, value) = match change {
-                Change::Set(value) => ("set", Item::text(origin, expand(value, variables))),
-                Change::Default(value) => ("default", Item::text(origin, value)),
-                Change::Add(values) => (
+                HeaderChange::Set(value) => ("set", Item::text(origin, expand_variables(value, variables))),
+                HeaderChange::Default(value) => ("default", Item::text(origin, value)),
+                HeaderChange::Add(values) => (
                     "add",
-                    Item::texts(origin, values.iter().map(|one| expand(one, variables))),
+                    Item::texts(origin, values.iter().map(|one| expand_variables(one, variables))),
                 ),
-                Change::Remove => {
+                HeaderChange::Remove => {
                     removed.push(name);
                     continue;
                 }
@@ -130,11 +130,11 @@ impl Headers {
 }
 
 /// Replaces the variables that are constant for one path.
-pub(crate) fn expand(text: &str, variables: Variables<'_>) -> String {
-    let pairs = CONSTANTS.into_iter().zip(variables);
+pub(crate) fn expand_variables(text: &str, variables: Variables<'_>) -> String {
+    let pairs = PATH_VARIABLES.into_iter().zip(variables);
     pairs.fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
 }
 
 pub(crate) fn is_constant(text: &str) -> bool {
-    !expand(text, [""; 4]).contains('$')
+    !expand_variables(text, [""; 4]).contains('$')
 }

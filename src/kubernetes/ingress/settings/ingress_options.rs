@@ -4,18 +4,18 @@ use weir_config::document::Item;
 
 use super::canary::Canary;
 use super::external_auth::AuthService;
-use super::headers::{Headers, Variables};
+use super::headers::{HeaderChanges, Variables};
 use super::proxy_tls::ProxyTls;
-use super::session_cookie::Cookie;
+use super::session_cookie::SessionCookie;
 use super::snippet_routes::SnippetRoutes;
-use crate::backend::{Tuning, Upstream};
+use crate::backend::{UpstreamOptions, Upstream};
 use crate::resources::spec::ingress::IngressPath;
 use crate::resources::{Hostname, Keychain, Name, Problem};
 use crate::validation::{is_enforcing, restricts_addresses};
 
 /// The request handling that annotations add to the `spec`.
 #[derive(Default)]
-pub(crate) struct Ways {
+pub(crate) struct IngressOptions {
     /// The status of the redirect to HTTPS; `None` disables it.
     pub(crate) https_status: Option<u16>,
     /// The redirect applies even without a certificate.
@@ -32,9 +32,9 @@ pub(crate) struct Ways {
     pub(crate) htpasswd_secret: Option<Name>,
     /// It asks for TLS passthrough for its hosts.
     pub(crate) is_passthrough: bool,
-    pub(crate) cookie: Option<Cookie>,
-    pub(crate) request_headers: Headers,
-    pub(crate) response_headers: Headers,
+    pub(crate) cookie: Option<SessionCookie>,
+    pub(crate) request_headers: HeaderChanges,
+    pub(crate) response_headers: HeaderChanges,
     /// The `Host` that the backend sees.
     pub(crate) upstream_host: Option<String>,
     /// The `X-Forwarded-Prefix` of rewritten requests.
@@ -44,29 +44,29 @@ pub(crate) struct Ways {
     /// Set if the Ingress is a canary of another one.
     pub(crate) canary: Option<Canary>,
     /// Paths are regular expressions.
-    pub(crate) has_patterns: bool,
+    pub(crate) uses_regex: bool,
     /// The redirect that replaces the backend.
     pub(crate) redirect: Option<Item>,
     /// The redirect for `/`.
-    pub(crate) root: Option<Item>,
+    pub(crate) app_root: Option<Item>,
     /// The path that upstreams see, in which `$1` is the first group.
-    pub(crate) target: Option<String>,
+    pub(crate) rewrite_target: Option<String>,
     /// The same from `rewrite-target`, which does not apply to a path that equals it.
     pub(crate) nginx_target: Option<String>,
     /// Upstreams see the path without what matched.
-    pub(crate) strips: bool,
+    pub(crate) strips_path: bool,
     /// Marks a path as a regular expression, instead of `/~`.
     pub(crate) regex_prefix: Option<String>,
     /// More hosts with the same paths.
     pub(crate) aliases: Vec<Hostname>,
     /// Proxy route settings for all requests, and for forwarded requests only.
-    pub(crate) always: Vec<(&'static str, Item)>,
-    pub(crate) upstream: Vec<(&'static str, Item)>,
+    pub(crate) common_settings: Vec<(&'static str, Item)>,
+    pub(crate) forward_settings: Vec<(&'static str, Item)>,
     /// The backend's protocol.
     pub(crate) is_http2: bool,
-    pub(crate) is_secure: bool,
+    pub(crate) is_tls: bool,
     /// The backend is called over TLS if the client came that way.
-    pub(crate) follows_listener: bool,
+    pub(crate) uses_listener_scheme: bool,
     pub(crate) proxy_tls: ProxyTls,
     /// The rewrites and locations of its snippets.
     pub(crate) snippet_routes: SnippetRoutes,
@@ -74,37 +74,37 @@ pub(crate) struct Ways {
     pub(crate) has_own_access_rules: bool,
     /// It has Kong plugins that may limit or restrict requests.
     pub(crate) has_restricting_plugins: bool,
-    pub(crate) tuning: Tuning,
+    pub(crate) tuning: UpstreamOptions,
     /// Rate limit rules, each with the suffix of its name.
     pub(crate) limits: Vec<(&'static str, Item)>,
     /// The reason for rejecting all requests: an access control that Weir cannot enforce.
-    pub(crate) closed: Option<String>,
+    pub(crate) closed_reason: Option<String>,
     /// The annotation that closes all Ingresses with the same host.
-    pub(crate) closes_host: Option<String>,
+    pub(crate) host_closed_by: Option<String>,
     /// Messages about unsupported annotations.
-    pub(crate) told: Vec<String>,
+    pub(crate) warnings: Vec<String>,
     /// Remarks that are no difference from the previous controller.
-    pub(crate) advice: Vec<String>,
+    pub(crate) advisories: Vec<String>,
     /// Limits and access rules that are not enforced as written.
     pub(crate) unenforced: Vec<String>,
 }
 
-impl Ways {
+impl IngressOptions {
     /// Closes the Ingress, and reports `reason`.
-    pub(crate) fn close_because(&mut self, reason: &str) {
+    pub(crate) fn close(&mut self, reason: &str) {
         let text = format!("{reason}; requests are rejected with 503");
         self.unenforced.push(text.clone());
-        self.closed.get_or_insert(text);
+        self.closed_reason.get_or_insert(text);
     }
 
     /// Reports that `annotation` is ignored.
-    pub(crate) fn lack(&mut self, annotation: &str, instead: &str) {
-        self.told
-            .push(format!("`{annotation}` is not supported; {instead}"));
+    pub(crate) fn warn_unsupported(&mut self, annotation: &str, effect: &str) {
+        self.warnings
+            .push(format!("`{annotation}` is not supported; {effect}"));
     }
 
     /// Reports a limit that is not enforced.
-    pub(crate) fn lack_limit(&mut self, annotation: &str, remedy: &str) {
+    pub(crate) fn warn_unenforced(&mut self, annotation: &str, remedy: &str) {
         self.unenforced
             .push(format!("`{annotation}` is not enforced; {remedy}"));
     }
@@ -116,11 +116,11 @@ impl Ways {
 
     /// Whether it has an access control that needs the request, or is closed in place of one.
     pub(crate) fn authenticates(&self) -> bool {
-        self.closed.is_some() || self.auth.is_some() || self.basic_auth.is_some()
+        self.closed_reason.is_some() || self.auth.is_some() || self.basic_auth.is_some()
     }
 
     pub(crate) fn restricts_addresses(&self) -> bool {
-        let mut sections = self.always.iter();
+        let mut sections = self.common_settings.iter();
         sections.any(|(key, section)| *key == "ip_restriction" && restricts_addresses(section))
     }
 
@@ -135,21 +135,21 @@ impl Ways {
         self.nginx_target.as_deref().filter(|target| *target != written)
     }
 
-    /// Adds the protocol and the connection settings to `upstream`, for a path of `host`.
-    pub(crate) fn configure(
+    /// Adds the protocol and the connection settings to `forward_settings`, for a path of `host`.
+    pub(crate) fn configure_upstream(
         &self,
         mut upstream: Upstream,
         (host, variables): (&str, Variables<'_>),
         keychain: Keychain<'_>,
     ) -> Result<Upstream, Problem> {
         upstream.is_http2 |= self.is_http2;
-        upstream.tuning = Tuning {
+        upstream.tuning = UpstreamOptions {
             transport: upstream.tuning.transport.take(),
             ..self.tuning.clone()
         };
         if self.uses_tls() {
-            upstream.secure(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
-        } else if self.follows_listener {
+            upstream.override_tls(self.proxy_tls.resolve(&upstream, (host, variables), keychain)?);
+        } else if self.uses_listener_scheme {
             let tls = self.proxy_tls.resolve(&upstream, (host, variables), keychain)?;
             upstream.listener_tls = Some(Box::new(tls));
         }
@@ -158,6 +158,6 @@ impl Ways {
 
     /// Whether the backend is always called over TLS. The backend of TLS passthrough also gets plain HTTP requests that way.
     pub(crate) fn uses_tls(&self) -> bool {
-        self.is_secure || self.is_passthrough
+        self.is_tls || self.is_passthrough
     }
 }

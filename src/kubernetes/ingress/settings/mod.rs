@@ -16,10 +16,10 @@ mod proxy_tls;
 mod session_cookie;
 mod snippet_routes;
 
-pub(super) use canary::{Canary, Condition};
+pub(super) use canary::{Canary, CanaryCondition};
 pub(super) use external_auth::AuthService;
-pub(super) use headers::{BUILT_IN, Change, Headers, Variables, expand, is_constant};
-pub(super) use ingress_options::Ways;
+pub(super) use headers::{BUILT_IN_HEADERS, HeaderChange, HeaderChanges, Variables, expand_variables, is_constant};
+pub(super) use ingress_options::IngressOptions;
 pub(super) use proxy_tls::ProxyTls;
-pub(super) use session_cookie::Cookie;
-pub(super) use snippet_routes::{Location, Reply, Rewrite, SnippetRoutes};
+pub(super) use session_cookie::SessionCookie;
+pub(super) use snippet_routes::{Location, LocationResponse, Rewrite, SnippetRoutes};

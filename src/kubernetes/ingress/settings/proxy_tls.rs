@@ -1,6 +1,6 @@
 //! The `proxy-ssl-*` settings for TLS connections to the backend.
 
-use super::headers::{Variables, expand};
+use super::headers::{Variables, expand_variables};
 use crate::backend::{BackendTls, Upstream};
 use crate::resources::{Hostname, Keychain, Name, Problem, unsupported};
 
@@ -10,7 +10,7 @@ pub(crate) struct ProxyTls {
     pub(crate) server_name: Option<String>,
     /// Has the CA certificates, and may have a client certificate.
     pub(crate) secret: Option<Name>,
-    pub(crate) verifies: bool,
+    pub(crate) verifies_server: bool,
 }
 
 impl ProxyTls {
@@ -24,35 +24,35 @@ impl ProxyTls {
         let mut tls = upstream
             .tls
             .clone()
-            .unwrap_or_else(|| BackendTls::with_anybody(&upstream.service));
+            .unwrap_or_else(|| BackendTls::insecure(&upstream.service));
         let secret = self
             .secret
             .as_ref()
             .map(|name| keychain.proxy_secret(name))
             .transpose()?;
         let (authorities, client) = secret.unwrap_or_default();
-        tls.client = client.or(tls.client);
-        if !tls.believes_anybody {
+        tls.client_cert = client.or(tls.client_cert);
+        if !tls.is_insecure {
             return Ok(tls);
         }
         if let Some(written) = &self.server_name {
-            let name = expand(written, variables)
+            let name = expand_variables(written, variables)
                 .replace("$host", host)
                 .replace("$http_host", host);
-            let Some(Hostname::Exact(name)) = Hostname::read(&name) else {
+            let Some(Hostname::Exact(name)) = Hostname::parse(&name) else {
                 return Err(unsupported(format!(
                     "`proxy-ssl-name: {written}` is not a hostname"
                 )));
             };
             tls.server_name = name;
         }
-        if self.verifies {
+        if self.verifies_server {
             let service = &upstream.service;
             let message = format!(
                 "`proxy-ssl-verify` requires `ca.crt` in `proxy-ssl-secret`, or a BackendTLSPolicy for Service `{service}`"
             );
-            tls.authorities = Some(authorities.ok_or_else(|| unsupported(message))?);
-            tls.believes_anybody = false;
+            tls.ca_bundle = Some(authorities.ok_or_else(|| unsupported(message))?);
+            tls.is_insecure = false;
         }
         Ok(tls)
     }

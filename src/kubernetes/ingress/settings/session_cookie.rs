@@ -6,7 +6,7 @@ use weir_config::document::Item;
 use crate::document::section_of;
 
 /// The cookie of `affinity: cookie`.
-pub(crate) struct Cookie {
+pub(crate) struct SessionCookie {
     pub(crate) name: String,
     /// Without it, that of the Ingress path applies.
     pub(crate) path: Option<String>,
@@ -14,7 +14,7 @@ pub(crate) struct Cookie {
     pub(crate) attributes: Vec<String>,
 }
 
-impl Cookie {
+impl SessionCookie {
     /// The `session_cookie` section for an Ingress path.
     pub(crate) fn to_item(&self, path: &str, origin: &Origin) -> Item {
         let path = self.path.as_deref().unwrap_or(path);

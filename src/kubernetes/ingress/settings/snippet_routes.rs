@@ -23,7 +23,7 @@ pub(crate) struct Rewrite {
     /// It comes from `server-snippet`, and so applies to all paths of the host.
     pub(crate) is_host_wide: bool,
     /// It has no flag, so the following rewrites see its result.
-    pub(crate) continues: bool,
+    pub(crate) falls_through: bool,
     /// It has the flag `break` in a `configuration-snippet`, so its result is not routed again.
     pub(crate) keeps_backend: bool,
 }
@@ -34,11 +34,11 @@ pub(crate) struct Location {
     /// `=`, `~`, `~*`, `^~` or nothing.
     pub(crate) modifier: String,
     pub(crate) path: String,
-    pub(crate) reply: Reply,
+    pub(crate) response: LocationResponse,
 }
 
 #[derive(Clone)]
-pub(crate) enum Reply {
+pub(crate) enum LocationResponse {
     Status(u16),
     /// A `redirect` section.
     Redirect(Item),

@@ -40,7 +40,7 @@ pub(crate) struct ServicePort {
 
 impl ServicePort {
     /// Its `targetPort`, if that is a number.
-    pub(crate) fn target_number(&self) -> Option<u16> {
+    pub(crate) fn target_port_number(&self) -> Option<u16> {
         self.target_port.as_u64()?.try_into().ok()
     }
 
@@ -59,13 +59,13 @@ pub(crate) struct ServiceStatus {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct LoadBalancer {
-    pub(crate) ingress: Vec<Ingress>,
+    pub(crate) ingress: Vec<LoadBalancerIngress>,
 }
 
 /// Where clients find a Service.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Ingress {
+pub(crate) struct LoadBalancerIngress {
     pub(crate) ip: String,
     pub(crate) hostname: String,
 }
@@ -105,12 +105,12 @@ pub(crate) struct EndpointConditions {
 /// The texts of a Secret, in base64, or of a `ConfigMap`, as they are.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct Texts {
+pub(crate) struct DataObject {
     pub(crate) metadata: Metadata,
     pub(crate) data: BTreeMap<String, String>,
 }
 
-impl Texts {
+impl DataObject {
     /// The text that a Secret has under `key`.
     pub(crate) fn decoded(&self, key: &str) -> Option<String> {
         String::from_utf8(STANDARD.decode(self.data.get(key)?).ok()?).ok()

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::resources::parse::{Part, Reference};
+use crate::resources::parse::{Lenient, Reference};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -19,9 +19,9 @@ pub(crate) struct GatewayClassSpec {
 pub(crate) struct GatewaySpec {
     pub(crate) gateway_class_name: String,
     #[serde(default)]
-    pub(crate) listeners: Vec<Part<Listener>>,
+    pub(crate) listeners: Vec<Lenient<Listener>>,
     #[serde(default)]
-    pub(crate) addresses: Vec<Address>,
+    pub(crate) addresses: Vec<GatewayAddress>,
     #[serde(default)]
     pub(crate) infrastructure: Infrastructure,
     #[serde(default)]
@@ -40,12 +40,12 @@ pub(crate) struct AllowedListeners {
 pub(crate) struct ListenerSetSpec {
     pub(crate) parent_ref: Reference,
     #[serde(default)]
-    pub(crate) listeners: Vec<Part<Listener>>,
+    pub(crate) listeners: Vec<Lenient<Listener>>,
 }
 
 /// An address that the Gateway is to have.
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Address {
+pub(crate) struct GatewayAddress {
     pub(crate) r#type: Option<String>,
     #[serde(default)]
     pub(crate) value: String,
@@ -62,7 +62,7 @@ pub(crate) struct Infrastructure {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct GatewayTls {
-    pub(crate) frontend: Frontend,
+    pub(crate) frontend: FrontendTls,
     pub(crate) backend: GatewayBackendTls,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct GatewayBackendTls {
 /// How clients prove who they are.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Frontend {
+pub(crate) struct FrontendTls {
     pub(crate) default: ClientTls,
     pub(crate) per_port: Vec<PortTls>,
 }
@@ -179,13 +179,13 @@ impl LabelSelector {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct ReferenceGrantSpec {
     #[serde(default)]
-    pub(crate) from: Vec<GrantedFrom>,
+    pub(crate) from: Vec<GrantFrom>,
     #[serde(default)]
-    pub(crate) to: Vec<GrantedTo>,
+    pub(crate) to: Vec<GrantTo>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct GrantedFrom {
+pub(crate) struct GrantFrom {
     #[serde(default)]
     pub(crate) group: String,
     pub(crate) kind: String,
@@ -193,7 +193,7 @@ pub(crate) struct GrantedFrom {
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct GrantedTo {
+pub(crate) struct GrantTo {
     #[serde(default)]
     pub(crate) group: String,
     pub(crate) kind: String,

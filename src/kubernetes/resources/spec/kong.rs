@@ -21,7 +21,7 @@ pub(crate) struct Plugin {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ConfigSource {
-    pub(crate) secret_key_ref: SecretKey,
+    pub(crate) secret_key_ref: SecretKeyRef,
 }
 
 impl ConfigSource {
@@ -38,7 +38,7 @@ impl ConfigSource {
 }
 
 #[derive(Clone, Debug, Deserialize)]
-pub(crate) struct SecretKey {
+pub(crate) struct SecretKeyRef {
     pub(crate) name: String,
     pub(crate) key: String,
     /// Only where the plugin is in none itself.

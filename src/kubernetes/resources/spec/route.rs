@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::resources::GATEWAY_API;
-use crate::resources::parse::{Part, Reference};
+use crate::resources::parse::{Lenient, Reference};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", bound = "R: DeserializeOwned")]
@@ -14,7 +14,7 @@ pub(crate) struct RouteSpec<R> {
     #[serde(default)]
     pub(crate) hostnames: Vec<String>,
     /// Without any, there is one that takes everything.
-    pub(crate) rules: Option<Vec<Part<R>>>,
+    pub(crate) rules: Option<Vec<Lenient<R>>>,
 }
 
 /// What a route is attached to. It is written to the status as it was read, with defaults as the API server has them.
@@ -34,11 +34,11 @@ pub(crate) struct ParentRef {
     pub(crate) port: Option<u16>,
 }
 
-fn gateway_api() -> String {
+fn default_group() -> String {
     GATEWAY_API.to_owned()
 }
 
-fn gateway() -> String {
+fn default_kind() -> String {
     "Gateway".to_owned()
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct HttpRule {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct HttpMatch {
-    pub(crate) path: PathValue,
+    pub(crate) path: PathMatch,
     pub(crate) headers: Vec<NamedValue>,
     pub(crate) query_params: Vec<NamedValue>,
     pub(crate) method: Option<String>,
@@ -63,7 +63,7 @@ pub(crate) struct HttpMatch {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-pub(crate) struct PathValue {
+pub(crate) struct PathMatch {
     pub(crate) r#type: Option<String>,
     pub(crate) value: Option<String>,
 }

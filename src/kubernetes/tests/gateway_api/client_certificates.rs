@@ -16,7 +16,7 @@ fn cluster(reference: &str) -> Cluster {
 }
 
 fn presents_certificate(cluster: &Cluster, listener: &str) -> bool {
-    let name = cluster.ask(listener, "a.test/");
+    let name = cluster.send(listener, "a.test/");
     let mut upstreams = elements(&cluster.document["upstreams"]).into_iter();
     let upstream = upstreams.find(|one| one["name"] == *name).unwrap();
     assert_eq!(upstream["tls"]["server_name"], "one.test");
@@ -28,7 +28,7 @@ fn a_route_on_two_gateways_presents_the_certificate_only_for_its_owner() {
     let cluster = cluster("{name: cert}");
     assert!(presents_certificate(&cluster, "infra_g_80"));
     assert!(!presents_certificate(&cluster, "infra_same_80"));
-    assert_eq!(cluster.ask("infra_g_80", "a.test/plain"), "infra_two_8080");
+    assert_eq!(cluster.send("infra_g_80", "a.test/plain"), "infra_two_8080");
     assert_resolves(&cluster, "two Gateways");
 }
 
@@ -40,7 +40,7 @@ fn an_invalid_reference_is_reported_and_no_certificate_is_presented() {
         ("{name: cert, namespace: web}", "RefNotPermitted"),
     ] {
         let cluster = cluster(reference);
-        let told = cluster.told("Gateway g");
+        let told = cluster.conditions("Gateway g");
         assert!(
             told.starts_with(&format!("Accepted Programmed ResolvedRefs={reason};")),
             "{told}"

@@ -2,17 +2,17 @@
 
 use serde_json::json;
 
-use crate::tests::{Case, Cluster, check, elements, text};
+use crate::tests::{ConformanceCase, Cluster, check, elements, text};
 
 #[test]
-fn listeners_are_told_what_the_conformance_suite_expects() {
+fn listener_statuses_are_as_the_conformance_suite_expects() {
     check(&[
-        Case {
+        ConformanceCase {
             name: "GatewayInvalidRouteKind",
             objects: "
 - {kind: Gateway, name: none, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {kinds: [{kind: InvalidRoute}]}}]}}
 - {kind: Gateway, name: some, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, allowedRoutes: {kinds: [{kind: InvalidRoute}, {kind: HTTPRoute}]}}]}}",
-            told: &[
+            conditions: &[
                 (
                     "Gateway none",
                     "Accepted Programmed=Invalid ResolvedRefs=ListenersNotResolved; \
@@ -24,14 +24,14 @@ fn listeners_are_told_what_the_conformance_suite_expects() {
                      http: Accepted Programmed ResolvedRefs=InvalidRouteKinds [HTTPRoute] 0",
                 ),
             ],
-            asked: &[],
+            requests: &[],
         },
-        Case {
+        ConformanceCase {
             name: "GatewayListenerUnsupportedProtocol",
             objects: "
 - {kind: Gateway, name: none, spec: {gatewayClassName: weir, listeners: [{name: invalid, port: 1111, protocol: INVALID}]}}
 - {kind: Gateway, name: some, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP}, {name: invalid, port: 1111, protocol: INVALID}]}}",
-            told: &[
+            conditions: &[
                 (
                     "Gateway none",
                     "Accepted=ListenersNotValid Programmed=Invalid ResolvedRefs; \
@@ -44,9 +44,9 @@ fn listeners_are_told_what_the_conformance_suite_expects() {
                      invalid: Accepted=UnsupportedProtocol Programmed=Invalid ResolvedRefs [] 0",
                 ),
             ],
-            asked: &[],
+            requests: &[],
         },
-        Case {
+        ConformanceCase {
             name: "GatewayWithAttachedRoutes",
             objects: "
 - {kind: Gateway, name: two, spec: {gatewayClassName: weir, listeners: [{name: http, port: 80, protocol: HTTP, hostname: foo.example.com,
@@ -56,7 +56,7 @@ fn listeners_are_told_what_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: two}], hostnames: [not-accepted.test.com], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: Gateway, name: unresolved, spec: {gatewayClassName: weir, listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: does-not-exist}]}}]}}
 - {kind: HTTPRoute, name: d, spec: {parentRefs: [{name: unresolved, sectionName: tls}], rules: [{backendRefs: [{name: does-not-exist, port: 8080}]}]}}",
-            told: &[
+            conditions: &[
                 (
                     "Gateway two",
                     "Accepted Programmed ResolvedRefs; http: Accepted Programmed ResolvedRefs [HTTPRoute] 2",
@@ -69,7 +69,7 @@ fn listeners_are_told_what_the_conformance_suite_expects() {
                 ),
                 ("HTTPRoute d", "unresolved: Accepted ResolvedRefs=BackendNotFound"),
             ],
-            asked: &[],
+            requests: &[],
         },
     ]);
 }
@@ -151,7 +151,7 @@ fn certificates_are_resolved_as_the_conformance_suite_expects() {
                 format!("Accepted Programmed ResolvedRefs; https: Accepted Programmed ResolvedRefs {HTTPS}")
             }
         };
-        assert_eq!(cluster.told("Gateway a"), expected, "{name}: {objects}");
+        assert_eq!(cluster.conditions("Gateway a"), expected, "{name}: {objects}");
     }
 }
 
@@ -165,7 +165,7 @@ fn listeners_come_and_go_with_their_gateway() {
     let http = "{name: http, port: 80, protocol: HTTP, hostname: data.test.com}";
     let route = "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: a}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}";
     let mut cluster = Cluster::new(&(gateway(https) + route));
-    assert_eq!(cluster.ask("infra_a_443", "secure.test.com/"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_a_443", "secure.test.com/"), "infra_one_8080");
     let pod_port = |cluster: &Cluster, name: &str| {
         let listen = elements(&cluster.document["listen"]);
         let found = listen.iter().find(|one| text(&one["name"]) == name);
@@ -174,9 +174,9 @@ fn listeners_come_and_go_with_their_gateway() {
     let before = pod_port(&cluster, "infra_a_443");
     cluster.put(&gateway(&format!("{https}, {http}")));
     cluster.settle();
-    assert_eq!(cluster.ask("infra_a_80", "data.test.com/"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
     assert_eq!(pod_port(&cluster, "infra_a_443"), before);
-    let told = cluster.told("Gateway a");
+    let told = cluster.conditions("Gateway a");
     assert!(
         told.contains("https: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 1; http: Accepted"),
         "{told}"
@@ -184,7 +184,7 @@ fn listeners_come_and_go_with_their_gateway() {
     cluster.put(&gateway(http));
     cluster.settle();
     assert_eq!(pod_port(&cluster, "infra_a_443"), None);
-    assert_eq!(cluster.ask("infra_a_80", "data.test.com/"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_a_80", "data.test.com/"), "infra_one_8080");
     let status = &cluster.object("Gateway a")["status"];
     let own = elements(&status["conditions"]);
     let listeners = elements(&status["listeners"][0]["conditions"]);
@@ -205,7 +205,7 @@ fn a_class_is_accepted_with_its_features_and_follows_its_changes() {
     cluster.settle();
     let status = &cluster.object("GatewayClass weir")["status"];
     assert_eq!(status["conditions"][0]["observedGeneration"], 2);
-    assert_eq!(cluster.told("GatewayClass weir"), "Accepted");
+    assert_eq!(cluster.conditions("GatewayClass weir"), "Accepted");
     let features = elements(&status["supportedFeatures"]);
     let features: Vec<_> = features.iter().map(|feature| text(&feature["name"])).collect();
     assert!(
@@ -216,7 +216,7 @@ fn a_class_is_accepted_with_its_features_and_follows_its_changes() {
 }
 
 #[test]
-fn listeners_that_no_request_could_be_told_to_be_for_are_in_conflict() {
+fn indistinguishable_listeners_conflict() {
     let cluster = Cluster::new(
         "- {kind: Gateway, name: a, spec: {gatewayClassName: weir, listeners: [
     {name: a, port: 80, protocol: HTTP}, {name: b, port: 80, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}},
@@ -227,7 +227,7 @@ fn listeners_that_no_request_could_be_told_to_be_for_are_in_conflict() {
     let listeners = elements(&status["listeners"]);
     let told: Vec<_> = listeners
         .iter()
-        .map(|one| crate::tests::short(&one["conditions"]))
+        .map(|one| crate::tests::summarize(&one["conditions"]))
         .collect();
     let conflict = |reason| format!("Accepted={reason} Programmed=Invalid ResolvedRefs Conflicted({reason})");
     assert_eq!(
@@ -243,7 +243,7 @@ fn listeners_that_no_request_could_be_told_to_be_for_are_in_conflict() {
 }
 
 #[test]
-fn clients_have_to_show_certificates_where_the_gateway_asks_for_them() {
+fn a_gateway_can_require_client_certificates() {
     let authority = crate::tests::certificate(&["ca.test"]).0;
     let gateway = |name: &str| {
         format!(
@@ -255,13 +255,13 @@ fn clients_have_to_show_certificates_where_the_gateway_asks_for_them() {
     let mut cluster = Cluster::new(&gateway("ca"));
     assert!(
         cluster
-            .told("Gateway a")
+            .conditions("Gateway a")
             .contains("https: Accepted=NoValidCACertificate Programmed=Invalid")
     );
     assert_eq!(cluster.document["listen"].as_array().map(Vec::len), Some(3));
     cluster.put(&map.to_string());
     cluster.settle();
-    assert!(cluster.told("Gateway a").starts_with("Accepted Programmed"));
+    assert!(cluster.conditions("Gateway a").starts_with("Accepted Programmed"));
     let listen = elements(&cluster.document["listen"]);
     let found = listen.iter().find(|one| one["name"] == "infra_a_443").unwrap();
     assert_eq!(text(&found["tls"]["client_ca"]), authority);

@@ -2,7 +2,7 @@
 
 use crate::tests::{Cluster, assert_resolves, elements};
 
-const FINE: &str = "Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute]";
+const HEALTHY: &str = "Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute]";
 
 fn gateway(allowed: &str) -> String {
     format!(
@@ -16,7 +16,7 @@ fn open_gateway() -> String {
 }
 
 /// A set and a route that is attached to it, both called `name`.
-fn set(namespace: &str, name: &str, year: u16, listener: &str) -> String {
+fn listener_set(namespace: &str, name: &str, year: u16, listener: &str) -> String {
     format!(
         "
 - {{kind: ListenerSet, namespace: {namespace}, name: {name}, created: '{year}-01-01T00:00:00Z',
@@ -43,15 +43,15 @@ fn a_set_is_served_only_if_the_gateway_allows_its_namespace() {
         (&selector("backend"), true),
         ("allowedListeners: {namespaces: {from: All}},", true),
     ] {
-        let cluster = Cluster::new(&(gateway(allowed) + &set("app", "a", 2026, HTTP)));
+        let cluster = Cluster::new(&(gateway(allowed) + &listener_set("app", "a", 2026, HTTP)));
         let expected = if is_served {
-            (format!("Accepted Programmed; http: {FINE} 1"), "app_one_8080")
+            (format!("Accepted Programmed; http: {HEALTHY} 1"), "app_one_8080")
         } else {
             ("Accepted=NotAllowed Programmed=NotAllowed".to_owned(), "404")
         };
-        assert_eq!(cluster.told("ListenerSet app/a"), expected.0, "{allowed}");
-        assert_eq!(cluster.ask("infra_g_80", "a.test/"), expected.1, "{allowed}");
-        assert_eq!(cluster.ask("infra_g_80", "own.test/"), "404", "{allowed}");
+        assert_eq!(cluster.conditions("ListenerSet app/a"), expected.0, "{allowed}");
+        assert_eq!(cluster.send("infra_g_80", "a.test/"), expected.1, "{allowed}");
+        assert_eq!(cluster.send("infra_g_80", "own.test/"), "404", "{allowed}");
         let attached = cluster.object("Gateway g")["status"]["attachedListenerSets"].as_u64();
         assert_eq!(attached, (!allowed.is_empty()).then_some(is_served.into()));
     }
@@ -69,19 +69,19 @@ fn a_conflict_rejects_only_the_later_listener() {
         ("port: 80, protocol: TCP", "ProtocolConflict"),
     ] {
         let cluster = Cluster::new(
-            &(open_gateway() + &set("web", "old", 2020, HTTP) + &set("infra", "new", 2021, listener)),
+            &(open_gateway() + &listener_set("web", "old", 2020, HTTP) + &listener_set("infra", "new", 2021, listener)),
         );
         let expected = format!(
             "Accepted=ListenersNotValid Programmed=ListenersNotValid; http: Accepted={reason} Programmed={reason}"
         );
-        let told = cluster.told("ListenerSet new");
+        let told = cluster.conditions("ListenerSet new");
         assert!(told.starts_with(&expected), "{told}");
         assert_eq!(
-            cluster.told("Gateway g"),
-            format!("Accepted Programmed ResolvedRefs; http: {FINE} 0")
+            cluster.conditions("Gateway g"),
+            format!("Accepted Programmed ResolvedRefs; http: {HEALTHY} 0")
         );
-        assert_eq!(cluster.ask("infra_g_80", "a.test/"), "web_one_8080");
-        assert_eq!(cluster.ask("infra_g_80", "own.test/"), "404");
+        assert_eq!(cluster.send("infra_g_80", "a.test/"), "web_one_8080");
+        assert_eq!(cluster.send("infra_g_80", "own.test/"), "404");
         assert_resolves(&cluster, listener);
     }
 }
@@ -95,13 +95,13 @@ fn a_set_needs_its_own_grant_for_a_certificate_in_another_namespace() {
     spec: {{from: [{{group: gateway.networking.k8s.io, kind: {kind}, namespace: infra}}], to: [{{kind: Secret}}]}}}}"
         );
         let listener = "port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert, namespace: web}]}";
-        let cluster = Cluster::new(&(open_gateway() + &set("infra", "a", 2026, listener) + &grant));
+        let cluster = Cluster::new(&(open_gateway() + &listener_set("infra", "a", 2026, listener) + &grant));
         assert_eq!(
-            cluster.ask("infra_g_443", "a.test/") == "infra_one_8080",
+            cluster.send("infra_g_443", "a.test/") == "infra_one_8080",
             is_served
         );
         assert_eq!(
-            cluster.told("ListenerSet a").contains("RefNotPermitted"),
+            cluster.conditions("ListenerSet a").contains("RefNotPermitted"),
             !is_served
         );
     }
@@ -115,7 +115,7 @@ fn limits_of_the_gateway_apply_to_its_sets_unless_they_name_a_section() {
 - {{kind: LimitPolicy, name: p,
     spec: {{targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: g{section}}}], rules: [{{windows: 5/minute}}]}}}}"
         );
-        let cluster = Cluster::new(&(open_gateway() + &set("app", "a", 2026, HTTP) + &policy));
+        let cluster = Cluster::new(&(open_gateway() + &listener_set("app", "a", 2026, HTTP) + &policy));
         assert_eq!(elements(&cluster.document["rules"]).len(), rules, "{section}");
     }
 }

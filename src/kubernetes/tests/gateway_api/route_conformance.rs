@@ -1,26 +1,26 @@
 //! The core tests of the conformance suite for `HTTPRoute`, each with objects in its shape.
 
-use crate::tests::{Case, Cluster, check};
+use crate::tests::{ConformanceCase, Cluster, check};
 
-const FINE: &str = "same: Accepted ResolvedRefs";
+const HEALTHY: &str = "same: Accepted ResolvedRefs";
 
 #[test]
 fn routes_match_as_the_conformance_suite_expects() {
     check(&[
-        Case {
+        ConformanceCase {
             name: "HTTPRouteSimpleSameNamespace",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[("infra_same_80 a.test/", "infra_one_8080")],
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[("infra_same_80 a.test/", "infra_one_8080")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteExactPathMatching",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {type: Exact, value: /one}}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: Exact, value: /two}}], backendRefs: [{name: two, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/one", "infra_one_8080"),
                 ("infra_same_80 a.test/two", "infra_two_8080"),
                 ("infra_same_80 a.test/", "404"),
@@ -29,7 +29,7 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ("infra_same_80 a.test/Two", "404"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteHeaderMatching",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
@@ -37,8 +37,8 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]},
     {matches: [{headers: [{name: version, value: two}, {name: color, value: orange}]}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{headers: [{name: color, value: blue}]}, {headers: [{name: color, value: green}]}], backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
                 ("infra_same_80 a.test/ Version:two", "infra_two_8080"),
                 ("infra_same_80 a.test/ Version:two Color:orange", "infra_one_8080"),
@@ -48,14 +48,14 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ("infra_same_80 a.test/ Other:one", "404"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteMatching",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/example", "infra_one_8080"),
                 ("infra_same_80 a.test/ Version:one", "infra_one_8080"),
                 ("infra_same_80 a.test/v2", "infra_two_8080"),
@@ -65,15 +65,15 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ("infra_same_80 a.test/foo/v2/example", "infra_one_8080"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteMatchingAcrossRoutes",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], hostnames: [example.com, example.net], rules: [
     {matches: [{path: {type: PathPrefix, value: /}}, {headers: [{name: version, value: one}]}], backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: same}], hostnames: [example.com], rules: [
     {matches: [{path: {type: PathPrefix, value: /v2}}, {headers: [{name: version, value: two}]}], backendRefs: [{name: two, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE), ("HTTPRoute b", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY), ("HTTPRoute b", HEALTHY)],
+            requests: &[
                 ("infra_same_80 example.com/", "infra_one_8080"),
                 ("infra_same_80 example.net/example", "infra_one_8080"),
                 ("infra_same_80 example.com/v2/example", "infra_two_8080"),
@@ -81,7 +81,7 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ("infra_same_80 example.com/ Version:two", "infra_two_8080"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRoutePathMatchOrder",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
@@ -91,8 +91,8 @@ fn routes_match_as_the_conformance_suite_expects() {
     {matches: [{path: {type: PathPrefix, value: /match/}}], backendRefs: [{name: three, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /match/prefix/}}], backendRefs: [{name: one, port: 8080}]},
     {matches: [{path: {type: PathPrefix, value: /match/prefix/one}}], backendRefs: [{name: two, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/match/exact/one", "infra_three_8080"),
                 ("infra_same_80 a.test/match/exact", "infra_two_8080"),
                 ("infra_same_80 a.test/match", "infra_one_8080"),
@@ -101,25 +101,25 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ("infra_same_80 a.test/match/any", "infra_three_8080"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteWeight",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [
     {name: one, port: 8080, weight: 70}, {name: two, port: 8080, weight: 30}, {name: three, port: 8080, weight: 0}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[(
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[(
                 "infra_same_80 a.test/",
                 "70*infra_one_8080 30*infra_two_8080 0*infra_three_8080",
             )],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteRedirectHostAndStatus",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {value: /host}}], filters: [{type: RequestRedirect, requestRedirect: {hostname: example.org}}]},
     {matches: [{path: {value: /status}}], filters: [{type: RequestRedirect, requestRedirect: {statusCode: 301, hostname: example.org}}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/host", r#"{"host":"example.org","port":80}"#),
                 (
                     "infra_same_80 a.test/status",
@@ -127,15 +127,15 @@ fn routes_match_as_the_conformance_suite_expects() {
                 ),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteNoBackendRefs",
             objects: "
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {type: Exact, value: /omitted}}]},
     {matches: [{path: {type: Exact, value: /empty}}], backendRefs: []},
     {matches: [{path: {type: PathPrefix, value: /}}], backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[
                 ("infra_same_80 a.test/forward", "infra_one_8080"),
                 ("infra_same_80 a.test/omitted", "500"),
                 ("infra_same_80 a.test/empty", "500"),
@@ -147,46 +147,46 @@ fn routes_match_as_the_conformance_suite_expects() {
 #[test]
 fn routes_attach_as_the_conformance_suite_expects() {
     check(&[
-        Case {
+        ConformanceCase {
             name: "HTTPRouteCrossNamespace",
             objects: "- {kind: HTTPRoute, namespace: web, name: a, spec: {parentRefs: [{name: backend, namespace: infra}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute web/a", "backend: Accepted ResolvedRefs")],
-            asked: &[("infra_backend_80 a.test/", "web_one_8080")],
+            conditions: &[("HTTPRoute web/a", "backend: Accepted ResolvedRefs")],
+            requests: &[("infra_backend_80 a.test/", "web_one_8080")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidCrossNamespaceParentRef",
             objects: "- {kind: HTTPRoute, namespace: web, name: a, spec: {parentRefs: [{name: same, namespace: infra}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[
+            conditions: &[
                 ("HTTPRoute web/a", "same: Accepted=NotAllowedByListeners ResolvedRefs"),
                 (
                     "Gateway same",
                     "Accepted Programmed ResolvedRefs; http: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 0",
                 ),
             ],
-            asked: &[("infra_same_80 a.test/", "404")],
+            requests: &[("infra_same_80 a.test/", "404")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidParentRefNotMatchingSectionName",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same, port: 80, sectionName: http1}], rules: [{backendRefs: [{name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", "same: Accepted=NoMatchingParent ResolvedRefs")],
-            asked: &[("infra_same_80 a.test/", "404")],
+            conditions: &[("HTTPRoute a", "same: Accepted=NoMatchingParent ResolvedRefs")],
+            requests: &[("infra_same_80 a.test/", "404")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteMultipleGateways",
             objects: "
 - {kind: HTTPRoute, name: shared, spec: {parentRefs: [{name: same}, {name: all}], rules: [
     {matches: [{path: {value: /shared}}], backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: of-same, spec: {parentRefs: [{name: same}], rules: [{matches: [{path: {value: /}}], backendRefs: [{name: two, port: 8080}]}]}}
 - {kind: HTTPRoute, name: of-all, spec: {parentRefs: [{name: all}], rules: [{matches: [{path: {value: /}}], backendRefs: [{name: three, port: 8080}]}]}}",
-            told: &[("HTTPRoute shared", "same: Accepted ResolvedRefs; all: Accepted ResolvedRefs")],
-            asked: &[
+            conditions: &[("HTTPRoute shared", "same: Accepted ResolvedRefs; all: Accepted ResolvedRefs")],
+            requests: &[
                 ("infra_same_80 a.test/shared", "infra_one_8080"),
                 ("infra_all_80 a.test/shared", "infra_one_8080"),
                 ("infra_same_80 a.test/", "infra_two_8080"),
                 ("infra_all_80 a.test/", "infra_three_8080"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteHostnameIntersection",
             objects: r#"
 - {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [
@@ -203,7 +203,7 @@ fn routes_attach_as_the_conformance_suite_expects() {
     rules: [{matches: [{path: {value: /s4}}], backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: e, spec: {parentRefs: [{name: hosts}], hostnames: [specific.but.wrong.com, wildcard.io],
     rules: [{matches: [{path: {value: /s5}}], backendRefs: [{name: two, port: 8080}]}]}}"#,
-            told: &[
+            conditions: &[
                 ("HTTPRoute a", "hosts: Accepted ResolvedRefs"),
                 ("HTTPRoute c", "hosts: Accepted ResolvedRefs"),
                 ("HTTPRoute e", "hosts: Accepted=NoMatchingListenerHostname ResolvedRefs"),
@@ -214,7 +214,7 @@ fn routes_attach_as_the_conformance_suite_expects() {
                      three: Accepted Programmed ResolvedRefs [HTTPRoute GRPCRoute] 1",
                 ),
             ],
-            asked: &[
+            requests: &[
                 ("infra_hosts_80 very.specific.com/s1", "infra_one_8080"),
                 ("infra_hosts_80 non.matching.com/s1", "404"),
                 ("infra_hosts_80 foo.nonmatchingwildcard.io/s1", "404"),
@@ -229,7 +229,7 @@ fn routes_attach_as_the_conformance_suite_expects() {
                 ("infra_hosts_80 wildcard.io/s5", "404"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteListenerHostnameMatching",
             objects: r#"
 - {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [
@@ -241,8 +241,8 @@ fn routes_attach_as_the_conformance_suite_expects() {
 - {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: hosts, sectionName: two}], rules: [{backendRefs: [{name: two, port: 8080}]}]}}
 - {kind: HTTPRoute, name: c, spec: {parentRefs: [{name: hosts, sectionName: three}, {name: hosts, sectionName: four}],
     rules: [{backendRefs: [{name: three, port: 8080}]}]}}"#,
-            told: &[("HTTPRoute c", "hosts: Accepted ResolvedRefs; hosts: Accepted ResolvedRefs")],
-            asked: &[
+            conditions: &[("HTTPRoute c", "hosts: Accepted ResolvedRefs; hosts: Accepted ResolvedRefs")],
+            requests: &[
                 ("infra_hosts_80 bar.com/", "infra_one_8080"),
                 ("infra_hosts_80 foo.bar.com/", "infra_two_8080"),
                 ("infra_hosts_80 baz.bar.com/", "infra_three_8080"),
@@ -252,7 +252,7 @@ fn routes_attach_as_the_conformance_suite_expects() {
                 ("infra_hosts_80 no.matching.host/", "404"),
             ],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteHTTPSListener",
             objects: "
 - {kind: Gateway, name: secure, spec: {gatewayClassName: weir, listeners: [
@@ -260,11 +260,11 @@ fn routes_attach_as_the_conformance_suite_expects() {
     {name: named, port: 443, protocol: HTTPS, hostname: second-example.org, tls: {certificateRefs: [{name: cert}]}}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: secure}], hostnames: [example.org], rules: [{backendRefs: [{name: one, port: 8080}]}]}}
 - {kind: HTTPRoute, name: b, spec: {parentRefs: [{name: secure, sectionName: named}], rules: [{backendRefs: [{name: two, port: 8080}]}]}}",
-            told: &[
+            conditions: &[
                 ("HTTPRoute a", "secure: Accepted ResolvedRefs"),
                 ("HTTPRoute b", "secure: Accepted ResolvedRefs"),
             ],
-            asked: &[
+            requests: &[
                 ("infra_secure_443 example.org/", "infra_one_8080"),
                 ("infra_secure_443 unknown-example.org/", "404"),
                 ("infra_secure_443 second-example.org/", "infra_two_8080"),
@@ -276,25 +276,25 @@ fn routes_attach_as_the_conformance_suite_expects() {
 #[test]
 fn routes_refer_to_backends_as_the_conformance_suite_expects() {
     check(&[
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidBackendRefUnknownKind",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{group: unknown.example.com, kind: NonExistent, name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=InvalidKind")],
-            asked: &[("infra_same_80 a.test/v2", "500")],
+            conditions: &[("HTTPRoute a", "same: Accepted ResolvedRefs=InvalidKind")],
+            requests: &[("infra_same_80 a.test/v2", "500")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidNonExistentBackendRef",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: nonexistent, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=BackendNotFound")],
-            asked: &[("infra_same_80 a.test/", "500")],
+            conditions: &[("HTTPRoute a", "same: Accepted ResolvedRefs=BackendNotFound")],
+            requests: &[("infra_same_80 a.test/", "500")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidCrossNamespaceBackendRef",
             objects: "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}",
-            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
-            asked: &[("infra_same_80 a.test/", "500")],
+            conditions: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            requests: &[("infra_same_80 a.test/", "500")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteInvalidReferenceGrant",
             objects: r#"
 - {kind: ReferenceGrant, namespace: infra, name: wrong-namespace, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
@@ -305,26 +305,26 @@ fn routes_refer_to_backends_as_the_conformance_suite_expects() {
 - {kind: ReferenceGrant, namespace: web, name: wrong-to-kind, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Secret, name: one}]}}
 - {kind: ReferenceGrant, namespace: web, name: wrong-to-name, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: two}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}"#,
-            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
-            asked: &[("infra_same_80 a.test/", "500")],
+            conditions: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            requests: &[("infra_same_80 a.test/", "500")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRouteReferenceGrant",
             objects: r#"
 - {kind: ReferenceGrant, namespace: web, name: a, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{namespace: web, name: one, port: 8080}]}]}}"#,
-            told: &[("HTTPRoute a", FINE)],
-            asked: &[("infra_same_80 a.test/", "web_one_8080")],
+            conditions: &[("HTTPRoute a", HEALTHY)],
+            requests: &[("infra_same_80 a.test/", "web_one_8080")],
         },
-        Case {
+        ConformanceCase {
             name: "HTTPRoutePartiallyInvalidViaInvalidReferenceGrant",
             objects: r#"
 - {kind: ReferenceGrant, namespace: app, name: a, spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: "", kind: Service, name: one}]}}
 - {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [
     {matches: [{path: {value: /v2}}], backendRefs: [{namespace: app, name: two, port: 8080}]},
     {backendRefs: [{namespace: app, name: one, port: 8080}]}]}}"#,
-            told: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
-            asked: &[
+            conditions: &[("HTTPRoute a", "same: Accepted ResolvedRefs=RefNotPermitted")],
+            requests: &[
                 ("infra_same_80 a.test/v2", "500"),
                 ("infra_same_80 a.test/", "app_one_8080"),
             ],
@@ -333,7 +333,7 @@ fn routes_refer_to_backends_as_the_conformance_suite_expects() {
 }
 
 #[test]
-fn a_change_of_the_request_header_reaches_the_route_as_it_was_asked_for() {
+fn a_request_header_modifier_is_translated_unchanged() {
     // HTTPRouteRequestHeaderModifier
     let cluster = Cluster::new(
         "- {kind: HTTPRoute, name: a, spec: {parentRefs: [{name: same}], rules: [{backendRefs: [{name: one, port: 8080}], filters: [
@@ -346,7 +346,7 @@ fn a_change_of_the_request_header_reaches_the_route_as_it_was_asked_for() {
 }
 
 #[test]
-fn a_route_follows_its_changes_and_says_which_generation_it_speaks_of() {
+fn a_route_status_follows_changes_and_has_the_observed_generation() {
     // HTTPRouteObservedGenerationBump, and HTTPRouteReferenceGrant after the grant is gone.
     let route = |backend: &str| {
         format!(
@@ -368,5 +368,5 @@ fn a_route_follows_its_changes_and_says_which_generation_it_speaks_of() {
         let time = condition["lastTransitionTime"].as_str().unwrap();
         assert!(time.starts_with(since), "{condition}");
     }
-    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "500");
+    assert_eq!(cluster.send("infra_same_80", "a.test/"), "500");
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::tests::{Cluster, elements, text};
 
-fn http(name: &str, spec: &str) -> String {
+fn http_route(name: &str, spec: &str) -> String {
     format!("- {{kind: HTTPRoute, name: {name}, spec: {{{spec}}}}}\n")
 }
 
@@ -26,7 +26,7 @@ fn the_most_specific_listener_answers_alone() {
     for has_hostnames in [false, true] {
         let routes = hosts.map(|(name, _, _)| {
             let hostnames = if has_hostnames { "hostnames: [bar.com, '*.example.com', '*.foo.example.com', abc.foo.example.com]," } else { "" };
-            http(name, &format!("parentRefs: [{{name: hosts, sectionName: {name}}}], {hostnames} rules: [{{matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: one, port: 8080}}]}}]"))
+            http_route(name, &format!("parentRefs: [{{name: hosts, sectionName: {name}}}], {hostnames} rules: [{{matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: one, port: 8080}}]}}]"))
         });
         let cluster = Cluster::new(&(gateway.clone() + &routes.concat()));
         for (listener, _, host) in hosts {
@@ -37,7 +37,7 @@ fn the_most_specific_listener_answers_alone() {
                     "404"
                 };
                 assert_eq!(
-                    cluster.ask("infra_hosts_80", &format!("{host}/{route}")),
+                    cluster.send("infra_hosts_80", &format!("{host}/{route}")),
                     expected,
                     "{host}/{route}"
                 );
@@ -48,10 +48,10 @@ fn the_most_specific_listener_answers_alone() {
 }
 
 #[test]
-fn hosts_are_compared_as_the_route_wrote_them_not_as_the_listener_cut_them() {
+fn host_precedence_uses_the_route_hostname_before_intersection() {
     let gateway = "- {kind: Gateway, name: hosts, spec: {gatewayClassName: weir, listeners: [{name: a, port: 80, protocol: HTTP, hostname: a.example.com}, {name: b, port: 80, protocol: HTTP}]}}\n";
     let route = |name: &str, hostnames: &str, path: &str| {
-        http(
+        http_route(
             name,
             &format!(
                 "parentRefs: [{{name: hosts}}], hostnames: [{hostnames}], rules: [{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: {name}, port: 8080}}]}}]"
@@ -64,18 +64,18 @@ fn hosts_are_compared_as_the_route_wrote_them_not_as_the_listener_cut_them() {
         + &route("three", "b.example.com", "/");
     let cluster = Cluster::new(&(gateway.to_owned() + &routes));
     assert_eq!(
-        cluster.ask("infra_hosts_80", "a.example.com/a/b"),
+        cluster.send("infra_hosts_80", "a.example.com/a/b"),
         "infra_two_8080"
     );
-    assert_eq!(cluster.ask("infra_hosts_80", "x.test.com/a/b"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_hosts_80", "x.test.com/a/b"), "infra_one_8080");
     assert_eq!(
-        cluster.ask("infra_hosts_80", "b.example.com/a/b"),
+        cluster.send("infra_hosts_80", "b.example.com/a/b"),
         "infra_three_8080"
     );
 }
 
 #[test]
-fn of_rules_that_match_the_same_the_older_route_has_the_first() {
+fn the_older_route_wins_among_equal_matches() {
     let rules = |first: &str, second: &str| {
         format!(
             "parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /%61/}}}}, {{path: {{value: /{first}}}}}], backendRefs: [{{name: {first}, port: 8080}}]}}, \
@@ -85,10 +85,10 @@ fn of_rules_that_match_the_same_the_older_route_has_the_first() {
     let older = "- {kind: HTTPRoute, name: z, created: '2025-01-01T00:00:00Z', spec: {".to_owned()
         + &rules("one", "two")
         + "}}\n";
-    let cluster = Cluster::new(&(older + &http("a", &rules("three", "two"))));
-    assert_eq!(cluster.ask("infra_same_80", "a.test/a/b"), "infra_one_8080");
-    assert_eq!(cluster.ask("infra_same_80", "a.test/three"), "infra_three_8080");
-    assert_eq!(cluster.ask("infra_same_80", "a.test/three/x"), "infra_two_8080");
+    let cluster = Cluster::new(&(older + &http_route("a", &rules("three", "two"))));
+    assert_eq!(cluster.send("infra_same_80", "a.test/a/b"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/three"), "infra_three_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/three/x"), "infra_two_8080");
     // What would never be reached is not there: the proxy would refuse it.
     let matches = elements(&cluster.document["routes"])
         .iter()
@@ -98,7 +98,7 @@ fn of_rules_that_match_the_same_the_older_route_has_the_first() {
 }
 
 #[test]
-fn one_rule_with_what_nobody_knows_answers_with_an_error_and_leaves_the_others_alone() {
+fn an_unsupported_rule_returns_an_error_and_affects_no_other() {
     let rule = |path: &str, more: &str| {
         format!(
             "{{matches: [{{path: {{value: {path}}}}}], backendRefs: [{{name: one, port: 8080}}], {more}}}"
@@ -145,12 +145,12 @@ fn one_rule_with_what_nobody_knows_answers_with_an_error_and_leaves_the_others_a
             rule("/broken", more)
         };
         let rest = "{backendRefs: [{name: two, port: 8080}]}";
-        let cluster = Cluster::new(&http(
+        let cluster = Cluster::new(&http_route(
             "a",
             &format!("parentRefs: [{{name: same}}], rules: [{broken}, {rest}]"),
         ));
         assert_eq!(
-            cluster.told("HTTPRoute a"),
+            cluster.conditions("HTTPRoute a"),
             "same: Accepted ResolvedRefs PartiallyInvalid(UnsupportedValue)",
             "{more}"
         );
@@ -160,36 +160,36 @@ fn one_rule_with_what_nobody_knows_answers_with_an_error_and_leaves_the_others_a
             message.starts_with("Dropped Rule 0: ") && message.contains(reason),
             "{message}"
         );
-        assert_eq!(cluster.ask("infra_same_80", "a.test/broken"), answer, "{more}");
+        assert_eq!(cluster.send("infra_same_80", "a.test/broken"), answer, "{more}");
         assert_eq!(
-            cluster.ask("infra_same_80", "a.test/"),
+            cluster.send("infra_same_80", "a.test/"),
             "infra_two_8080",
             "{more}"
         );
         // Without another rule, the route is not accepted, and its requests are still refused.
-        let cluster = Cluster::new(&http(
+        let cluster = Cluster::new(&http_route(
             "a",
             &format!("parentRefs: [{{name: same}}], rules: [{broken}]"),
         ));
         assert_eq!(
-            cluster.told("HTTPRoute a"),
+            cluster.conditions("HTTPRoute a"),
             "same: Accepted=UnsupportedValue ResolvedRefs",
             "{more}"
         );
         let answer = if answer == "500" { "500" } else { "404" };
-        assert_eq!(cluster.ask("infra_same_80", "a.test/broken"), answer, "{more}");
+        assert_eq!(cluster.send("infra_same_80", "a.test/broken"), answer, "{more}");
     }
 }
 
 #[test]
-fn what_a_filter_says_becomes_the_key_of_the_route_that_does_the_same() {
+fn filters_become_the_equivalent_route_settings() {
     let rule = |filters: &str| {
         let spec = format!(
             "parentRefs: [{{name: same}}], rules: [{{matches: [{{path: {{value: /a}}}}], backendRefs: [{{name: one, port: 8080}}], timeouts: {{request: 1h30m, backendRequest: 99999h}}, filters: [{filters}]}}]"
         );
-        let cluster = Cluster::new(&http("a", &spec));
+        let cluster = Cluster::new(&http_route("a", &spec));
         assert_eq!(
-            cluster.told("HTTPRoute a"),
+            cluster.conditions("HTTPRoute a"),
             "same: Accepted ResolvedRefs",
             "{filters}"
         );
@@ -232,7 +232,7 @@ fn what_a_filter_says_becomes_the_key_of_the_route_that_does_the_same() {
 }
 
 #[test]
-fn calls_of_grpc_are_told_by_their_service_and_method() {
+fn grpc_calls_match_by_service_and_method() {
     let cluster = Cluster::new(
         "- {kind: GRPCRoute, name: a, spec: {parentRefs: [{name: same}], hostnames: [grpc.test], rules: [
     {matches: [{method: {service: shop.Cart, method: Add}}], backendRefs: [{name: one, port: 8080}]},
@@ -248,24 +248,24 @@ fn calls_of_grpc_are_told_by_their_service_and_method() {
         ("shop.Users/Get", "404"),
     ] {
         assert_eq!(
-            cluster.ask("infra_same_80", &format!("POST grpc.test/{path}")),
+            cluster.send("infra_same_80", &format!("POST grpc.test/{path}")),
             answer,
             "{path}"
         );
     }
     // Of two kinds of routes for one host the older is accepted.
     assert_eq!(
-        cluster.told("HTTPRoute b"),
+        cluster.conditions("HTTPRoute b"),
         "same: Accepted=HostnameConflict ResolvedRefs"
     );
-    assert_eq!(cluster.told("HTTPRoute c"), "same: Accepted ResolvedRefs");
+    assert_eq!(cluster.conditions("HTTPRoute c"), "same: Accepted ResolvedRefs");
 }
 
 #[test]
-fn what_other_controllers_have_written_stays() {
+fn the_status_of_other_controllers_is_preserved() {
     let theirs =
         json!({"parentRef": {"name": "theirs"}, "controllerName": "example.com/other", "conditions": []});
-    let mut cluster = Cluster::new(&http("a", "parentRefs: [{name: same}], rules: []"));
+    let mut cluster = Cluster::new(&http_route("a", "parentRefs: [{name: same}], rules: []"));
     let mut route = cluster.object("HTTPRoute a").clone();
     let own = route["status"]["parents"][0].clone();
     let condition = json!({"type": "example.com/Seen", "status": "True"});
@@ -296,7 +296,7 @@ fn what_other_controllers_have_written_stays() {
 }
 
 #[test]
-fn backends_are_spoken_to_by_tls_as_the_oldest_policy_for_them_says() {
+fn the_oldest_backend_tls_policy_applies() {
     let authority = crate::tests::certificate(&["ca.test"]).0;
     let policy = |name: &str, created: &str, target: &str, ca: &str, hostname: &str| {
         json!({"kind": "BackendTLSPolicy", "name": name, "created": created, "spec": {
@@ -311,7 +311,7 @@ fn backends_are_spoken_to_by_tls_as_the_oldest_policy_for_them_says() {
         policy("c", "2026-01-01T00:00:00Z", "two", "empty", "c.test"),
         policy("d", "2026-01-01T00:00:00Z", "three", "ca", "unused.test"),
     ]);
-    let mut cluster = Cluster::new(&http(
+    let mut cluster = Cluster::new(&http_route(
         "a",
         "parentRefs: [{name: same}], rules: [{matches: [{path: {value: /one}}], backendRefs: [{name: one, port: 8080}]}, {matches: [{path: {value: /two}}], backendRefs: [{name: two, port: 8080}]}]",
     ));
@@ -322,7 +322,7 @@ fn backends_are_spoken_to_by_tls_as_the_oldest_policy_for_them_says() {
         (text(&tls["server_name"]), text(&tls["ca_file"])),
         ("older.test".to_owned(), authority)
     );
-    assert_eq!(cluster.ask("infra_same_80", "a.test/two"), "500");
+    assert_eq!(cluster.send("infra_same_80", "a.test/two"), "500");
     for (name, told) in [
         ("a", "same: Accepted=Conflicted ResolvedRefs"),
         ("b", "same: Accepted ResolvedRefs"),
@@ -332,6 +332,6 @@ fn backends_are_spoken_to_by_tls_as_the_oldest_policy_for_them_says() {
         ),
         ("d", ""),
     ] {
-        assert_eq!(cluster.told(&format!("BackendTLSPolicy {name}")), told, "{name}");
+        assert_eq!(cluster.conditions(&format!("BackendTLSPolicy {name}")), told, "{name}");
     }
 }

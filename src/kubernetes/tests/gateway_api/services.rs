@@ -79,13 +79,13 @@ fn names_of_services_fit_into_a_label_whatever_the_gateway_is_called() {
 }
 
 #[test]
-fn an_address_that_was_asked_for_has_to_come() {
+fn a_requested_address_must_be_assigned() {
     let gateway = |address: &str| {
         format!(
             "- {{kind: Gateway, name: a, spec: {{gatewayClassName: weir, addresses: [{address}], listeners: [{{name: a, port: 80, protocol: HTTP}}]}}}}"
         )
     };
-    let told = |address: &str| Cluster::new(&gateway(address)).told("Gateway a");
+    let told = |address: &str| Cluster::new(&gateway(address)).conditions("Gateway a");
     // The first Service gets the first address of the cluster's load balancer.
     assert!(told("{value: 198.51.100.1}").starts_with("Accepted Programmed ResolvedRefs"));
     assert!(told("{type: IPAddress}").starts_with("Accepted Programmed ResolvedRefs"));

@@ -6,7 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::json;
 
 use super::nginx::{HTTP, cluster, config_map, ingress};
-use super::tenants::{GUARD, handling, of, random_ingress};
+use super::tenants::{ALLOWLIST, handling, in_namespace, random_ingress};
 use crate::tests::{Cluster, elements, text};
 
 const CHALLENGE: &str = "a.test/.well-known/acme-challenge/NzRQOsG_xaaa-bbbb";
@@ -15,7 +15,7 @@ const SOLVER: &str = "web_one_8080";
 /// The Ingress that cert-manager creates, with further `annotations`.
 fn solver(annotations: &str, class: &str, path_type: &str) -> String {
     let annotations = format!("whitelist-source-range: '0.0.0.0/0,::/0', {annotations}");
-    of(
+    in_namespace(
         "web",
         2031,
         &ingress("solver", &annotations, &format!("{CHALLENGE} one"), ""),
@@ -32,14 +32,14 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
         let random = &mut StdRng::seed_from_u64(seed);
         let mut objects = String::new();
         for (year, namespace) in (2020..).zip(["infra", "infra", "infra", "app"]) {
-            objects += &of(
+            objects += &in_namespace(
                 namespace,
                 year,
                 &random_ingress(random, &format!("i{year}"), &["a.test"]),
             );
         }
         if random.random_bool(0.3) {
-            objects += &of("web", 2030, &random_ingress(random, "other", &["a.test"]));
+            objects += &in_namespace("web", 2030, &random_ingress(random, "other", &["a.test"]));
         }
         if random.random_bool(0.2) {
             objects += &config_map("whitelist-source-range: 10.0.0.0/8");
@@ -93,7 +93,7 @@ fn a_solver_gets_its_challenge_and_no_other_request() {
 fn a_solver_below_a_protected_path_cannot_use_the_credentials_of_the_host() {
     let own = r#"affinity: cookie, configuration-snippet: 'more_set_headers "Content-Security-Policy: img-src a";'"#;
     for protection in [
-        GUARD,
+        ALLOWLIST,
         "limit-rps: '5'",
         "auth-url: 'https://id.test/'",
         "auth-tls-secret: ca",
@@ -125,16 +125,16 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
         + "- {kind: KongPlugin, namespace: web, name: p, plugin: response-transformer, config: {remove: {headers: [Content-Security-Policy]}}}\n";
     let directory = "a.test/.well-known/acme-challenge/";
     for (annotations, url, guest) in [
-        (GUARD, "a.test/", solver.replace("Exact", "Prefix")),
+        (ALLOWLIST, "a.test/", solver.replace("Exact", "Prefix")),
         (
-            GUARD,
+            ALLOWLIST,
             "a.test/",
             solver
                 .replace("Exact", "ImplementationSpecific")
                 .replace("NzRQOsG_xaaa-bbbb", ""),
         ),
-        (GUARD, "a.test/", transformer),
-        (GUARD, directory, solver.clone()),
+        (ALLOWLIST, "a.test/", transformer),
+        (ALLOWLIST, directory, solver.clone()),
         (
             "limit-rps: '5', use-regex: 'true'",
             "a.test/.well-known/acme-challenge/[^/]+",
@@ -154,13 +154,13 @@ fn nothing_but_a_plain_challenge_is_exempt_from_protection() {
             guest.clone(),
         ]);
         for request in [CHALLENGE.to_owned(), CHALLENGE.replace("a.test", "id.test")] {
-            assert_ne!(cluster.ask(HTTP, &request), SOLVER, "{annotations} {url} {guest}");
+            assert_ne!(cluster.send(HTTP, &request), SOLVER, "{annotations} {url} {guest}");
         }
     }
-    let mut cluster = cluster(&[ingress("web", GUARD, "a.test/ one", ""), solver]);
+    let mut cluster = cluster(&[ingress("web", ALLOWLIST, "a.test/ one", ""), solver]);
     cluster.options.has_exclusive_hosts = true;
     cluster.settle();
-    assert_eq!(cluster.ask(HTTP, CHALLENGE), "infra_one_8080");
+    assert_eq!(cluster.send(HTTP, CHALLENGE), "infra_one_8080");
 }
 
 #[test]

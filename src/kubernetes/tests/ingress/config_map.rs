@@ -7,7 +7,7 @@ use crate::NginxConfigMap;
 use crate::gateway_api::services;
 use crate::resources::Kind;
 use crate::tests::Cluster;
-use crate::translate::pipeline::answer;
+use crate::translate::pipeline::translate;
 
 /// A cluster whose ConfigMap had `data`.
 fn uninstalled(data: &str) -> Cluster {
@@ -54,19 +54,19 @@ fn a_pod_that_cannot_write_the_copy_remembers_the_settings() {
         config_map("block-user-agents: bot"),
         ingress("web", "", "a.test/ one", ""),
     ]);
-    cluster.options.last_nginx_settings = answer(&cluster.objects, &cluster.options).nginx_settings;
+    cluster.options.last_nginx_settings = translate(&cluster.objects, &cluster.options).nginx_settings;
     cluster
         .objects
         .remove(Kind::ConfigMap, &NginxConfigMap::Standard.name());
     cluster
         .objects
-        .remove(Kind::Service, &services::of_ingresses(&cluster.options));
+        .remove(Kind::Service, &services::ingress_service(&cluster.options));
     cluster.settle();
-    assert_eq!(cluster.ask(HTTP, "a.test/"), "503");
+    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
 }
 
 #[test]
 fn settings_that_are_too_large_to_copy_close_the_ingresses() {
     let cluster = uninstalled(&format!("location-snippet: '{}'", "gzip on;".repeat(20_000)));
-    assert_eq!(cluster.ask(HTTP, "a.test/"), "503");
+    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
 }

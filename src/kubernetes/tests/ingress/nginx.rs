@@ -43,14 +43,14 @@ pub(crate) fn cluster(objects: &[String]) -> Cluster {
 }
 
 /// A cluster with the Ingress `web` for `a.test/`, and that route.
-pub(crate) fn single(annotations: &str) -> (Cluster, Value) {
+pub(crate) fn single_ingress(annotations: &str) -> (Cluster, Value) {
     let cluster = cluster(&[ingress("web", annotations, "a.test/ one", "")]);
     let route = cluster.route("ingress_infra_web_0-0");
     (cluster, route)
 }
 
 pub(crate) fn events(cluster: &Cluster) -> String {
-    let events = crate::translate::pipeline::answer(&cluster.objects, &cluster.options).events;
+    let events = crate::translate::pipeline::translate(&cluster.objects, &cluster.options).events;
     events
         .iter()
         .map(|event| format!("{}: {}\n", event.name.name, event.message))
@@ -82,7 +82,7 @@ fn an_unsupported_access_control_closes_what_it_protects_in_nginx() {
             ingress("path", "", "a.test/api two", ""),
             ingress("host", "", "b.test/ three", ""),
         ]);
-        let answers = ["a.test/", "a.test/api", "b.test/"].map(|url| cluster.ask(HTTP, url));
+        let answers = ["a.test/", "a.test/api", "b.test/"].map(|url| cluster.send(HTTP, url));
         assert_eq!(answers, ["503", other_path, "infra_three_8080"], "{annotation}");
         assert_eq!(
             cluster.unenforced().len(),
@@ -100,7 +100,7 @@ fn a_protected_pattern_that_cannot_be_compiled_does_not_fall_through() {
         ingress("open", "", "a.test/ two", ""),
     ]);
     assert_eq!(
-        ["a.test/Admin/users", "a.test/shop"].map(|url| cluster.ask(HTTP, url)),
+        ["a.test/Admin/users", "a.test/shop"].map(|url| cluster.send(HTTP, url)),
         ["503", "infra_two_8080"]
     );
     assert_eq!(cluster.unenforced(), ["Ingress infra/admin"]);
@@ -154,13 +154,13 @@ fn the_config_map_and_the_defaults_apply_only_to_ingresses_of_nginx() {
 fn a_missing_or_unenforceable_config_map_closes_all_ingresses_of_nginx() {
     let web = ingress("web", "", "a.test/ one", "");
     assert_eq!(
-        cluster(&[config_map("block-user-agents: bot"), web.clone()]).ask(HTTP, "a.test/"),
+        cluster(&[config_map("block-user-agents: bot"), web.clone()]).send(HTTP, "a.test/"),
         "503"
     );
     let mut cluster = cluster(&[web]);
     cluster.options.nginx_config_map = NginxConfigMap::Named(Name::new("edge", "gone"));
     cluster.settle();
-    assert_eq!(cluster.ask(HTTP, "a.test/"), "503");
+    assert_eq!(cluster.send(HTTP, "a.test/"), "503");
     assert!(events(&cluster).contains("`edge/gone` was not found"));
 }
 
@@ -265,7 +265,7 @@ fn a_canary_takes_only_its_share_and_keeps_the_access_rules_of_the_main_ingress(
         ),
         ("b.test/", "404"),
     ] {
-        assert_eq!(cluster.ask(HTTP, request), expected, "{request}");
+        assert_eq!(cluster.send(HTTP, request), expected, "{request}");
     }
     assert!(cluster.route("ingress_infra_main_0-0-canary-0")["ip_restriction"].is_object());
     assert!(events(&cluster).starts_with("orphan: the canary gets no requests"));
@@ -273,7 +273,7 @@ fn a_canary_takes_only_its_share_and_keeps_the_access_rules_of_the_main_ingress(
 
 #[test]
 fn timeouts_and_hashing_get_their_own_upstream() {
-    let (cluster, route) = single(
+    let (cluster, route) = single_ingress(
         "proxy-read-timeout: '3600', proxy-send-timeout: '3600', proxy-connect-timeout: '9', upstream-hash-by: $http_x_user",
     );
     assert_eq!(route["response_timeout"], "1h");
@@ -291,7 +291,7 @@ fn timeouts_and_hashing_get_their_own_upstream() {
 
 #[test]
 fn auth_url_becomes_external_authentication_or_closes_the_ingress() {
-    let (cluster, route) = single(
+    let (cluster, route) = single_ingress(
         "auth-url: 'http://one.app.svc.cluster.local:8080/auth?g=1', auth-response-headers: 'X-User, X-Mail', auth-signin: 'https://$host/start?rm=$request_method'",
     );
     let expected = json!({
@@ -299,7 +299,7 @@ fn auth_url_becomes_external_authentication_or_closes_the_ingress() {
         "sign_in": "https://{host}/start?rm={method}&rd={scheme}://{host}{uri}",
     });
     assert_eq!((&route["external_auth"], &*events(&cluster)), (&expected, ""));
-    let (_, route) = single("auth-url: 'https://$host/oauth2/auth'");
+    let (_, route) = single_ingress("auth-url: 'https://$host/oauth2/auth'");
     assert_eq!(route["external_auth"]["upstream"], "infra_a.test_443");
     for url in [
         "http://auth.example.com/",
@@ -308,8 +308,8 @@ fn auth_url_becomes_external_authentication_or_closes_the_ingress() {
         "https://b.test$request_uri",
         "nonsense",
     ] {
-        let (cluster, _) = single(&format!("auth-url: '{url}'"));
-        assert_eq!(cluster.ask(HTTP, "a.test/"), "503", "{url}");
+        let (cluster, _) = single_ingress(&format!("auth-url: '{url}'"));
+        assert_eq!(cluster.send(HTTP, "a.test/"), "503", "{url}");
         assert_eq!(cluster.unenforced(), ["Ingress infra/web"], "{url}");
     }
 }
@@ -340,7 +340,7 @@ fn an_ignored_annotation_is_served_with_an_event() {
         "configuration-snippet: 'gzip on;'",
         "misspelled: 'false'",
     ] {
-        let (cluster, route) = single(annotation);
+        let (cluster, route) = single_ingress(annotation);
         assert!(route["upstream"].is_string(), "{annotation}: {route}");
         assert_eq!(events(&cluster).lines().count(), 1, "{annotation}");
     }
@@ -400,7 +400,7 @@ fn a_secret_of_another_namespace_needs_the_consent_of_the_config_map() {
                 "",
             ),
         ]);
-        assert_eq!(cluster.ask(HTTP, "a.test/"), expected);
+        assert_eq!(cluster.send(HTTP, "a.test/"), expected);
     }
 }
 
@@ -468,7 +468,7 @@ fn passthrough_never_bypasses_an_access_control() {
 
 #[test]
 fn cookie_affinity_issues_the_cookie_that_its_upstream_hashes() {
-    let (cluster, route) = single(
+    let (cluster, route) = single_ingress(
         "affinity: cookie, session-cookie-name: route, session-cookie-expires: '60', session-cookie-samesite: Lax",
     );
     assert_eq!(
@@ -485,7 +485,7 @@ fn cookie_affinity_issues_the_cookie_that_its_upstream_hashes() {
 fn a_snippet_that_only_changes_headers_is_applied() {
     let snippet = r#"more_set_headers "X-Frame-Options: DENY"; proxy_hide_header Link; add_header Link a always; more_clear_headers Server;
         proxy_set_header Origin ""; proxy_set_header Upgrade $http_upgrade; proxy_set_header l5d-dst-override $service_name.$namespace:$service_port;"#;
-    let (cluster, route) = single(&format!(
+    let (cluster, route) = single_ingress(&format!(
         "configuration-snippet: '{snippet}', upstream-vhost: $service_name.svc"
     ));
     assert_eq!(events(&cluster), "");
@@ -504,7 +504,7 @@ fn a_snippet_that_only_changes_headers_is_applied() {
         "if ($http_a) { add_header A b; }",
         "more_set_headers -s 404 \"A: b\";",
     ] {
-        let (cluster, route) = single(&format!("configuration-snippet: '{snippet}'"));
+        let (cluster, route) = single_ingress(&format!("configuration-snippet: '{snippet}'"));
         assert!(
             route["response_headers"].is_null() && events(&cluster).contains("ignored"),
             "{snippet}"
@@ -524,7 +524,7 @@ fn a_host_answers_all_of_its_requests_as_in_nginx() {
         ingress("any", "", "/ two", ""),
     ]);
     assert_eq!(
-        ["a.test/docs/x", "a.test/other", "b.test/other"].map(|url| cluster.ask(HTTP, url)),
+        ["a.test/docs/x", "a.test/other", "b.test/other"].map(|url| cluster.send(HTTP, url)),
         ["infra_one_8080", "404", "infra_two_8080"]
     );
     for (label, matched, key, expected) in [
@@ -542,7 +542,7 @@ fn a_host_answers_all_of_its_requests_as_in_nginx() {
 
 #[test]
 fn a_forced_redirect_to_a_host_without_a_certificate_is_reported() {
-    let (cluster, _) = single("force-ssl-redirect: 'true'");
+    let (cluster, _) = single_ingress("force-ssl-redirect: 'true'");
     assert!(events(&cluster).contains("a host has no certificate"));
 }
 
@@ -552,14 +552,14 @@ fn a_duplicate_path_is_dropped_with_its_redirect() {
         ingress("a", "force-ssl-redirect: 'true'", "a.test/ one", ""),
         ingress("b", "", "a.test/ two", ""),
     ]);
-    assert_eq!(cluster.ask(HTTP, "a.test/"), "infra_two_8080");
+    assert_eq!(cluster.send(HTTP, "a.test/"), "infra_two_8080");
     assert!(!has_route(&cluster, "a_0-0-https"));
 }
 
 #[test]
 fn limits_become_buckets_and_concurrency_limits_in_every_sync_mode() {
     let (mut cluster, _) =
-        single("limit-connections: '7', limit-rpm: '20', limit-rps: '0', limit-burst-multiplier: '2'");
+        single_ingress("limit-connections: '7', limit-rpm: '20', limit-rps: '0', limit-burst-multiplier: '2'");
     for mode in ["gossip", "local", "bounded"] {
         cluster.options.mode = mode.to_owned();
         cluster.settle();
@@ -580,7 +580,7 @@ fn an_alias_never_takes_the_host_of_another_ingress() {
         ingress("alias", "server-alias: 'b.test,c.test'", "a.test/api one", ""),
         ingress("owner", "", "b.test/ two", ""),
     ]);
-    let answers = ["b.test/api", "c.test/api"].map(|url| cluster.ask(HTTP, url));
+    let answers = ["b.test/api", "c.test/api"].map(|url| cluster.send(HTTP, url));
     assert_eq!(answers, ["infra_two_8080", "infra_one_8080"]);
 }
 
@@ -592,12 +592,12 @@ fn access_controls_hold_while_a_host_has_ingresses_of_two_classes() {
         ingress("all", "use-regex: 'true'", "a.test/(.*) one", ""),
         native("allowlist-source-range: 10.0.0.0/8", "a.test/admin two"),
     ]);
-    assert_eq!(patterns.ask(HTTP, "a.test/admin"), "infra_two_8080");
+    assert_eq!(patterns.send(HTTP, "a.test/admin"), "infra_two_8080");
     let closed = cluster(&[
         ingress("all", "auth-tls-secret: infra/ca", "a.test/ one", ""),
         native("", "a.test/api two"),
     ]);
-    assert_eq!(closed.ask(HTTP, "a.test/api"), "503");
+    assert_eq!(closed.send(HTTP, "a.test/api"), "503");
 }
 
 #[test]
@@ -608,7 +608,7 @@ fn a_protected_path_is_not_open_under_another_spelling() {
         ingress("accent", guard, "a.test/café two", ""),
         ingress("sign", guard, "a.test/@me two", ""),
     ]);
-    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.ask(HTTP, url));
+    let answers = ["a.test/caf%C3%A9", "a.test/@me", "a.test/%40me"].map(|url| cluster.send(HTTP, url));
     assert_eq!(answers, ["infra_two_8080"; 3]);
 }
 
@@ -627,7 +627,7 @@ fn an_empty_allowlist_closes_the_path() {
             "infra_one_8080",
         ),
     ] {
-        assert_eq!(cluster(&objects).ask(HTTP, "a.test/"), expected, "{objects:?}");
+        assert_eq!(cluster(&objects).send(HTTP, "a.test/"), expected, "{objects:?}");
     }
 }
 
@@ -640,7 +640,7 @@ fn an_empty_access_annotation_closes_the_ingress_unless_another_setting_decides(
         "denylist-source-range",
     ] {
         let cluster = cluster(&[ingress("web", &format!("{name}: ''"), "a.test/ one", "")]);
-        assert_eq!(cluster.ask(HTTP, "a.test/"), "503", "{name}");
+        assert_eq!(cluster.send(HTTP, "a.test/"), "503", "{name}");
         assert_eq!(cluster.unenforced(), ["Ingress infra/web"], "{name}");
     }
     let global = config_map("global-auth-url: 'http://two.infra.svc:8080/auth'");
@@ -654,7 +654,7 @@ fn an_empty_access_annotation_closes_the_ingress_unless_another_setting_decides(
         ),
     ] {
         let cluster = cluster(&[ingress("web", annotations, "a.test/ one", ""), other.to_owned()]);
-        assert_eq!(cluster.ask(HTTP, "a.test/"), expected, "{annotations}");
+        assert_eq!(cluster.send(HTTP, "a.test/"), expected, "{annotations}");
     }
 }
 
@@ -669,7 +669,7 @@ fn an_empty_limit_or_global_auth_url_is_served_and_reported() {
         ),
     ] {
         let cluster = cluster(&[ingress("web", annotations, "a.test/ one", ""), other]);
-        assert_eq!(cluster.ask(HTTP, "a.test/"), "infra_one_8080");
+        assert_eq!(cluster.send(HTTP, "a.test/"), "infra_one_8080");
         assert_eq!(cluster.unenforced(), [reported]);
     }
 }
@@ -677,7 +677,7 @@ fn an_empty_limit_or_global_auth_url_is_served_and_reported() {
 #[test]
 fn clients_cannot_forge_a_header_that_an_ignored_snippet_sets() {
     let snippet = "proxy_set_header X-User $remote_user; proxy_set_header X-Role guest; gzip on;";
-    let on_ingress = single(&format!("configuration-snippet: '{snippet}'")).1;
+    let on_ingress = single_ingress(&format!("configuration-snippet: '{snippet}'")).1;
     let everywhere = cluster(&[
         config_map(&format!("location-snippet: '{snippet}'")),
         ingress("web", "", "a.test/ one", ""),

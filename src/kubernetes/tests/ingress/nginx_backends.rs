@@ -31,7 +31,7 @@ fn a_backend_may_name_the_target_port() {
             .replace("number: 8080", port)
             .replace("Name: nginx", &format!("Name: {class}"));
         assert_eq!(
-            cluster(&[service.to_owned(), web]).ask(HTTP, "a.test/"),
+            cluster(&[service.to_owned(), web]).send(HTTP, "a.test/"),
             expected,
             "{port} {class}"
         );
@@ -132,7 +132,7 @@ fn proxy_ssl_annotations_set_the_server_name_the_authorities_and_the_client_cert
             .all(|key| verified[key].is_string())
     );
     assert_eq!(
-        ["missing", "foreign", "trustless"].map(|name| cluster.ask(HTTP, &format!("{name}.test/"))),
+        ["missing", "foreign", "trustless"].map(|name| cluster.send(HTTP, &format!("{name}.test/"))),
         ["503"; 3]
     );
     assert!(!events(&cluster).contains("verified:"));

@@ -6,7 +6,7 @@ use rand::{Rng as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use super::nginx::{HTTP, cluster, config_map, ingress};
-use super::tenants::{of, random_ingress};
+use super::tenants::{in_namespace, random_ingress};
 use crate::ingress::NGINX_PREFIX;
 use crate::tests::{Cluster, outcome};
 
@@ -139,8 +139,8 @@ fn neutral_settings_change_the_route_of_no_request() {
                 true => ingress(&name, "", "a.test/ one", ""),
                 false => random_ingress(random, &name, &["a.test"]),
             };
-            plain += &of(namespace, year, &one);
-            changed += &of(namespace, year, &with_neutral_setting(random, &name, &one));
+            plain += &in_namespace(namespace, year, &one);
+            changed += &in_namespace(namespace, year, &with_neutral_setting(random, &name, &one));
         }
         for (before, after) in routing(&plain).into_iter().zip(routing(&changed)) {
             assert_eq!(before, after, "seed {seed}\n{changed}");
@@ -184,7 +184,7 @@ fn a_setting_that_rejects_any_client_still_keeps_guests_out() {
     ] {
         let cluster = cluster(&[
             owner.clone(),
-            of("web", 2030, &ingress("guest", "", "a.test/api one", "")),
+            in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", "")),
         ]);
         assert_eq!(
             cluster.route_for(HTTP, "a.test/api").unwrap()["name"],

@@ -6,7 +6,7 @@ use weir_config::request::path::{EscapedSlashes, normalize};
 use super::nginx::{HTTP, TLS, events, ingress};
 use crate::tests::{Cluster, elements};
 
-const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
+const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
 const REGEX: &str = "use-regex: 'true'";
 
 /// A cluster whose namespaces share all hosts.
@@ -20,13 +20,13 @@ fn cluster(objects: &[String]) -> Cluster {
 /// The Service `two` is behind the protected path.
 fn is_protected(cluster: &Cluster, path: &str) -> bool {
     let path = normalize(path, EscapedSlashes::Check).unwrap();
-    let answer = cluster.ask(HTTP, &format!("a.test{path}"));
+    let answer = cluster.send(HTTP, &format!("a.test{path}"));
     assert!(answer.ends_with("_8080"), "{path}: {answer}");
     answer.ends_with("two_8080")
 }
 
 /// Moves an Ingress of ingress-nginx to `class` and the namespace `app`.
-fn moved(ingress: &str, class: &str) -> String {
+fn with_class(ingress: &str, class: &str) -> String {
     let ingress = ingress.replace("Name: nginx", &format!("Name: {class}"));
     ingress.replace("kind: Ingress,", "kind: Ingress, namespace: app,")
 }
@@ -93,7 +93,7 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
             ingress("open", "", "a.test/ one", ""),
             ingress(
                 "guarded",
-                &format!("{GUARD}, {flag}"),
+                &format!("{ALLOWLIST}, {flag}"),
                 &format!("a.test{path} two"),
                 "",
             ),
@@ -111,7 +111,7 @@ fn a_path_matches_the_decoded_request_as_in_nginx() {
 fn an_open_pattern_does_not_match_more_when_the_request_is_encoded() {
     let cluster = cluster(&[
         ingress("open", REGEX, "a.test/users/[^@]+$ one", ""),
-        ingress("guarded", GUARD, "a.test/users two", ""),
+        ingress("guarded", ALLOWLIST, "a.test/users two", ""),
     ]);
     let answers = ["/users/a%20b", "/users/a@b", "/users/a%40b"].map(|path| is_protected(&cluster, path));
     assert_eq!(answers, [false, true, true]);
@@ -133,12 +133,12 @@ fn spellings_that_cannot_be_matched_are_rejected() {
             ingress("open", "", "a.test/ one", ""),
             ingress(
                 "guarded",
-                &format!("{GUARD}, {annotations}"),
+                &format!("{ALLOWLIST}, {annotations}"),
                 &format!("a.test{path} two"),
                 "",
             ),
         ]);
-        assert_eq!(cluster.ask(HTTP, &format!("a.test{request}")), status, "{path}");
+        assert_eq!(cluster.send(HTTP, &format!("a.test{request}")), status, "{path}");
     }
 }
 
@@ -146,10 +146,10 @@ fn spellings_that_cannot_be_matched_are_rejected() {
 fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
     let cluster = cluster(&[
         ingress("open", "", "a.test/@x/a:b:c one", ""),
-        ingress("guarded", GUARD, "a.test/@x/a:b:c:d two", ""),
+        ingress("guarded", ALLOWLIST, "a.test/@x/a:b:c:d two", ""),
     ]);
     for path in ["/%40x/a:b:c:d", "/%40x/a%3Ab%3Ac:d", "/@x/a:b:c%3Ad"] {
-        assert_eq!(cluster.ask(HTTP, &format!("a.test{path}")), "400", "{path}");
+        assert_eq!(cluster.send(HTTP, &format!("a.test{path}")), "400", "{path}");
     }
     assert!(is_protected(&cluster, "/@x/a:b:c:d"));
     assert!(!is_protected(&cluster, "/%40x/a:b:c/e"));
@@ -159,10 +159,10 @@ fn a_shorter_open_path_does_not_take_the_rejected_spellings() {
 fn passing_encoded_slashes_is_reported_for_each_protected_ingress() {
     let mut cluster = cluster(&[
         ingress("open", "", "a.test/ one", ""),
-        ingress("guarded", GUARD, "a.test/admin two", ""),
+        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
     ]);
     cluster.options.passes_escaped_slashes = true;
-    let unenforced = crate::translate::pipeline::answer(&cluster.objects, &cluster.options).unenforced;
+    let unenforced = crate::translate::pipeline::translate(&cluster.objects, &cluster.options).unenforced;
     let names: Vec<_> = unenforced.iter().map(|one| &*one.name.name).collect();
     assert_eq!(names, ["guarded"]);
     assert!(events(&cluster).starts_with("guarded: with `routing.escaped_slashes: pass`"));
@@ -173,7 +173,7 @@ fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() 
     let mut cluster = cluster(&[]);
     cluster.options.take_over.insert("kong".to_owned());
     cluster.put(
-        &ingress("large", GUARD, "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two", "")
+        &ingress("large", ALLOWLIST, "a.test/~/u/[^/]{1,255}/x/[^/]{1,255} two", "")
             .replace("Name: nginx", "Name: kong"),
     );
     cluster.settle();
@@ -184,11 +184,11 @@ fn a_pattern_of_kong_that_is_too_large_for_all_spellings_is_served_as_written() 
 #[test]
 fn overlapping_protected_paths_of_two_classes_are_reported() {
     let cluster = cluster(&[
-        moved(
-            &ingress("other", &format!("{GUARD}, {REGEX}"), "a.test/admin.* one", ""),
+        with_class(
+            &ingress("other", &format!("{ALLOWLIST}, {REGEX}"), "a.test/admin.* one", ""),
             "weir",
         ),
-        ingress("guarded", GUARD, "a.test/admin two", ""),
+        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
     ]);
     let events = events(&cluster);
     assert!(
@@ -199,15 +199,15 @@ fn overlapping_protected_paths_of_two_classes_are_reported() {
 
 #[test]
 fn every_spelling_is_redirected_to_the_trailing_slash() {
-    let cluster = cluster(&[ingress("guarded", GUARD, "a.test/@me/ two", "")]);
-    assert!(cluster.ask(HTTP, "a.test/%40me").contains("301"));
+    let cluster = cluster(&[ingress("guarded", ALLOWLIST, "a.test/@me/ two", "")]);
+    assert!(cluster.send(HTTP, "a.test/%40me").contains("301"));
 }
 
 #[test]
 fn a_path_that_nginx_never_matches_takes_no_requests() {
     let cluster = cluster(&[
         ingress("open", "", "a.test//admin one", ""),
-        ingress("guarded", GUARD, "a.test/admin two", ""),
+        ingress("guarded", ALLOWLIST, "a.test/admin two", ""),
     ]);
     assert!(is_protected(&cluster, "/admin"));
     assert!(events(&cluster).starts_with("open: path `//admin` is not served"));
@@ -217,7 +217,7 @@ fn a_path_that_nginx_never_matches_takes_no_requests() {
 fn a_prefix_ranks_with_its_trailing_slash_among_patterns_as_in_nginx() {
     let cluster = cluster(&[
         ingress("open", REGEX, "a.test/(.*) one", ""),
-        ingress("guarded", GUARD, "a.test/api two", "").replace("ImplementationSpecific", "Prefix"),
+        ingress("guarded", ALLOWLIST, "a.test/api two", "").replace("ImplementationSpecific", "Prefix"),
     ]);
     let answers = ["/api/users", "/API/", "/api"].map(|path| is_protected(&cluster, path));
     assert_eq!(answers, [true, true, false]);
@@ -229,20 +229,20 @@ fn a_pattern_of_another_class_or_namespace_yields_to_a_protected_path() {
     let guarded = |more: &str, path: &str| {
         ingress(
             "guarded",
-            &format!("{GUARD}, {more}"),
+            &format!("{ALLOWLIST}, {more}"),
             &format!("a.test{path} two"),
             "",
         )
     };
     let native = |ingress: String| ingress.replace("Name: nginx", "Name: weir");
     for pair in [
-        [open("/(.*)"), moved(&guarded("", "/admin"), "weir")],
+        [open("/(.*)"), with_class(&guarded("", "/admin"), "weir")],
         [open("/()()(.*)"), native(guarded("", "/admin"))],
-        [open("/[a-z/]+(.*)"), moved(&guarded(REGEX, "/(admin)"), "weir")],
-        [moved(&open("/(.*)"), "weir"), guarded("", "/admin")],
-        [moved(&open("/(.*)"), "weir"), native(guarded("", "/admin"))],
+        [open("/[a-z/]+(.*)"), with_class(&guarded(REGEX, "/(admin)"), "weir")],
+        [with_class(&open("/(.*)"), "weir"), guarded("", "/admin")],
+        [with_class(&open("/(.*)"), "weir"), native(guarded("", "/admin"))],
         [
-            moved(&ingress("open", "", "a.test/~/.* one", ""), "weir"),
+            with_class(&ingress("open", "", "a.test/~/.* one", ""), "weir"),
             guarded("", "/admin"),
         ],
     ] {
@@ -263,9 +263,9 @@ fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
         ingress("all", REGEX, "*.test/(.*) one", ""),
         ingress("public", REGEX, "*.test/admin/public/(.*) one", ""),
         ingress("acme", "", "*.test/.well-known/acme-challenge/t one", ""),
-        moved(&ingress("guarded", GUARD, "*.test/admin two", ""), "weir"),
-        moved(
-            &ingress("hidden", &format!("{GUARD}, {REGEX}"), "*.test/\\. two", ""),
+        with_class(&ingress("guarded", ALLOWLIST, "*.test/admin two", ""), "weir"),
+        with_class(
+            &ingress("hidden", &format!("{ALLOWLIST}, {REGEX}"), "*.test/\\. two", ""),
             "weir",
         ),
         ingress("exact", "", "b.test/ three", ""),
@@ -280,20 +280,20 @@ fn a_protected_path_does_not_outrank_more_specific_paths_or_hosts() {
         paths.map(|path| is_protected(&cluster, path)),
         [true, true, false, false]
     );
-    assert_eq!(cluster.ask(HTTP, "b.test/admin"), "infra_three_8080");
+    assert_eq!(cluster.send(HTTP, "b.test/admin"), "infra_three_8080");
 }
 
 #[test]
 fn passthrough_does_not_bypass_an_access_control_of_another_class() {
     let relay = ingress("relay", "ssl-passthrough: 'true'", "a.test/ one", "");
-    let guarded = ingress("guarded", GUARD, "a.test/admin two", "");
+    let guarded = ingress("guarded", ALLOWLIST, "a.test/admin two", "");
     let native = |ingress: &str| ingress.replace("Name: nginx", "Name: weir");
     for pair in [
         [relay.clone(), native(&guarded)],
-        [relay.clone(), moved(&guarded, "weir")],
+        [relay.clone(), with_class(&guarded, "weir")],
         [native(&relay), guarded.clone()],
-        [moved(&relay, "weir"), guarded.clone()],
-        [moved(&relay, "weir"), native(&guarded)],
+        [with_class(&relay, "weir"), guarded.clone()],
+        [with_class(&relay, "weir"), native(&guarded)],
     ] {
         let cluster = cluster(&pair);
         let routes = elements(&cluster.document["routes"]);
@@ -332,7 +332,7 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
         ingress("old", REGEX, "a.test/ one", ""),
         ingress("open", REGEX, "b.test/ one", ""),
     ]);
-    cluster.put(&ingress("guarded", GUARD, "b.test/admin/a{400} two", "").replace(
+    cluster.put(&ingress("guarded", ALLOWLIST, "b.test/admin/a{400} two", "").replace(
         "kind: Ingress,",
         "kind: Ingress, created: '2028-01-01T00:00:00Z',",
     ));
@@ -343,7 +343,7 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
     cluster.put(&format!(
         "- {{kind: Ingress, name: new, created: '2027-01-01T00:00:00Z', spec: {{ingressClassName: weir, rules: {rules}}}}}"
     ));
-    let answer = crate::translate::pipeline::answer(&cluster.objects, &cluster.options);
+    let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     let routes = answer.configuration.unwrap().routes;
     let forwards = |name: &str| {
         let route = routes
@@ -365,7 +365,7 @@ fn a_full_route_table_neither_displaces_an_older_ingress_nor_exposes_a_protected
 
 #[test]
 fn a_request_that_matches_no_path_is_checked_before_its_404() {
-    let route = cluster(&[ingress("web", GUARD, "a.test/api one", "")]).route("ingress_infra_web_0-default");
+    let route = cluster(&[ingress("web", ALLOWLIST, "a.test/api one", "")]).route("ingress_infra_web_0-default");
     assert!(
         route["ip_restriction"].is_object() && !route["body_bytes_max"].is_null(),
         "{route}"

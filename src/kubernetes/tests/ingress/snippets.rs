@@ -75,7 +75,7 @@ fn the_server_snippet_of_nextcloud_is_applied() {
         ] {
             assert_eq!(served(&cluster, path), expected, "{more} {path}");
         }
-        assert_eq!(cluster.ask(HTTP, "a.test/data/a scheme:http"), "403");
+        assert_eq!(cluster.send(HTTP, "a.test/data/a scheme:http"), "403");
         assert_eq!(
             cluster.route("ingress_infra_web_0-0")["response_headers"]["remove"],
             json!(["X-Powered-By"])

@@ -9,10 +9,10 @@ use weir_config::maxima;
 use super::nginx::{HTTP, TLS, cluster, config_map, events, ingress};
 use crate::tests::{Cluster, elements, text};
 
-pub(crate) const GUARD: &str = "allowlist-source-range: 10.0.0.0/8";
+pub(crate) const ALLOWLIST: &str = "allowlist-source-range: 10.0.0.0/8";
 
 /// Moves the objects in `text` to `namespace`, and makes them as old as `year`.
-pub(crate) fn of(namespace: &str, year: u16, text: &str) -> String {
+pub(crate) fn in_namespace(namespace: &str, year: u16, text: &str) -> String {
     text.replace(
         "- {kind:",
         &format!("- {{namespace: {namespace}, created: '{year}-01-01T00:00:00Z', kind:"),
@@ -20,8 +20,8 @@ pub(crate) fn of(namespace: &str, year: u16, text: &str) -> String {
 }
 
 /// A newer Ingress in the namespace `web`.
-fn guest(annotations: &str, url: &str) -> String {
-    of(
+fn newer_ingress(annotations: &str, url: &str) -> String {
+    in_namespace(
         "web",
         2030,
         &ingress("guest", annotations, &format!("{url} one"), ""),
@@ -30,8 +30,8 @@ fn guest(annotations: &str, url: &str) -> String {
 
 pub(crate) fn random_ingress(random: &mut StdRng, name: &str, hosts: &[&str]) -> String {
     let annotations = [
-        GUARD,
-        GUARD,
+        ALLOWLIST,
+        ALLOWLIST,
         "limit-rps: '5'",
         "use-regex: 'true'",
         "rewrite-target: /new",
@@ -120,7 +120,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
         let is_exclusive = seed % 3 == 0;
         let older = (0..3).map(|index| {
             let namespace = if index < 2 { "infra" } else { "app" };
-            of(
+            in_namespace(
                 namespace,
                 2020 + index,
                 &random_ingress(
@@ -136,7 +136,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
         });
         let older: Vec<_> = older.collect();
         let newer = (0..3).map(|index| {
-            of(
+            in_namespace(
                 "web",
                 2030,
                 &random_ingress(
@@ -212,7 +212,7 @@ fn newer_ingresses_of_another_namespace_change_no_protected_or_limited_route() {
 fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
     let mut cluster = cluster(&[ingress("web", "app-root: /admin", "a.test/admin one", "")]);
     cluster.options.has_exclusive_hosts = true;
-    let [before, after] = [String::new(), guest("", "a.test/")].map(|objects| {
+    let [before, after] = [String::new(), newer_ingress("", "a.test/")].map(|objects| {
         if !objects.is_empty() {
             cluster.put(&objects);
         }
@@ -227,12 +227,12 @@ fn an_excluded_guest_does_not_replace_the_404_or_the_root_redirect_of_a_host() {
 fn the_older_of_two_equal_paths_is_served_whatever_their_types() {
     let types = ["Prefix", "ImplementationSpecific"];
     for class in ["nginx", "weir"] {
-        for (namespace, annotations) in [("web", ""), ("web", GUARD), ("infra", GUARD)] {
+        for (namespace, annotations) in [("web", ""), ("web", ALLOWLIST), ("infra", ALLOWLIST)] {
             for (path, older, newer) in [("/", 0, 1), ("/admin", 1, 0), ("/admin", 0, 1)] {
                 let url = format!("a.test{path} one");
                 let pair = [
-                    of("infra", 2020, &ingress("old", annotations, &url, "")).replace(types[1], types[older]),
-                    of(namespace, 2030, &ingress("new", "", &url, "")).replace(types[1], types[newer]),
+                    in_namespace("infra", 2020, &ingress("old", annotations, &url, "")).replace(types[1], types[older]),
+                    in_namespace(namespace, 2030, &ingress("new", "", &url, "")).replace(types[1], types[newer]),
                 ];
                 let cluster = cluster(
                     &pair
@@ -260,7 +260,7 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
         ("", String::new(), "use-regex: 'true'", true),
         ("", global.clone(), "", true),
         ("", global, "allowlist-source-range: 0.0.0.0/0", false),
-        (GUARD, String::new(), "", false),
+        (ALLOWLIST, String::new(), "", false),
         ("limit-rps: '5'", String::new(), "", false),
         ("", policy("Ingress", "networking.k8s.io", "web"), "", false),
         ("", policy("Service", "", "one"), "", false),
@@ -268,7 +268,7 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
         let mut cluster = cluster(&[
             ingress("web", own, "a.test/ one", ""),
             other.clone(),
-            guest(theirs, "a.test/api"),
+            newer_ingress(theirs, "a.test/api"),
         ]);
         let expected = if is_served {
             "web_one_8080"
@@ -276,7 +276,7 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
             "infra_one_8080"
         };
         assert_eq!(
-            cluster.ask(HTTP, "a.test/api"),
+            cluster.send(HTTP, "a.test/api"),
             expected,
             "{own} {other} {theirs}"
         );
@@ -296,11 +296,11 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
         );
         cluster.options.has_exclusive_hosts = true;
         cluster.settle();
-        assert_eq!(cluster.ask(HTTP, "a.test/api"), "infra_one_8080");
+        assert_eq!(cluster.send(HTTP, "a.test/api"), "infra_one_8080");
         assert_eq!(advisories(&cluster), 0);
         cluster.options.shared_hosts = vec!["*.test".to_owned()];
         cluster.settle();
-        assert_eq!(cluster.ask(HTTP, "a.test/api"), "web_one_8080");
+        assert_eq!(cluster.send(HTTP, "a.test/api"), "web_one_8080");
         assert_eq!(advisories(&cluster), 0);
     }
 }
@@ -309,10 +309,10 @@ fn a_guest_adds_paths_only_where_the_older_namespace_has_no_access_control_or_li
 fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
     for (year, count) in [(2020, 2), (2040, 0)] {
         let cluster = cluster(&[
-            of("infra", year, &ingress("all", "", "*.test/ one", "")),
-            guest("", "a.test/"),
+            in_namespace("infra", year, &ingress("all", "", "*.test/ one", "")),
+            newer_ingress("", "a.test/"),
         ]);
-        assert_eq!(cluster.ask(HTTP, "a.test/"), "web_one_8080");
+        assert_eq!(cluster.send(HTTP, "a.test/"), "web_one_8080");
         assert_eq!(
             events(&cluster)
                 .matches("gets the requests for host `a.test`")
@@ -326,26 +326,26 @@ fn a_host_below_the_wildcard_of_an_older_namespace_is_reported() {
 fn a_newer_namespace_cannot_take_the_host_of_a_redirect_or_alias() {
     for annotations in ["from-to-www-redirect: 'true'", "server-alias: www.a.test"] {
         let owner = ingress("web", annotations, "a.test/ one", "");
-        let expected = cluster(std::slice::from_ref(&owner)).ask(HTTP, "www.a.test/api");
+        let expected = cluster(std::slice::from_ref(&owner)).send(HTTP, "www.a.test/api");
         for (theirs, path, is_exclusive) in [
             ("", "/", false),
             ("canary: 'true'", "/", false),
             ("", "/", true),
             ("", "/api", true),
         ] {
-            let mut cluster = cluster(&[owner.clone(), guest(theirs, &format!("www.a.test{path}"))]);
+            let mut cluster = cluster(&[owner.clone(), newer_ingress(theirs, &format!("www.a.test{path}"))]);
             cluster.options.has_exclusive_hosts = is_exclusive;
             cluster.settle();
             assert_eq!(
-                cluster.ask(HTTP, "www.a.test/api"),
+                cluster.send(HTTP, "www.a.test/api"),
                 expected,
                 "{annotations} {theirs} {path}"
             );
         }
-        let mut cluster = cluster(&[owner, guest("", "www.a.test/")]);
+        let mut cluster = cluster(&[owner, newer_ingress("", "www.a.test/")]);
         cluster.options.shared_hosts = vec!["www.a.test".to_owned()];
         cluster.settle();
-        assert_eq!(cluster.ask(HTTP, "www.a.test/api"), "web_one_8080");
+        assert_eq!(cluster.send(HTTP, "www.a.test/api"), "web_one_8080");
     }
 }
 
@@ -354,22 +354,22 @@ fn regular_expressions_of_several_namespaces_keep_their_own_requests() {
     let rewrite = "rewrite-target: /$2";
     for (own, path, theirs, their_path, expected) in [
         (
-            format!("{GUARD}, {rewrite}"),
+            format!("{ALLOWLIST}, {rewrite}"),
             "/api(/|$)(.*)",
             rewrite,
             "/api-v2(/|$)(.*)",
             ["infra", "web"],
         ),
         (String::new(), "/api", rewrite, "/()(.*)", ["infra", "web"]),
-        (rewrite.to_owned(), "/()(.*)", GUARD, "/api-v2", ["infra", "web"]),
+        (rewrite.to_owned(), "/()(.*)", ALLOWLIST, "/api-v2", ["infra", "web"]),
     ] {
-        let guest = guest(theirs, &format!("a.test{their_path}")).replace("Name: nginx", "Name: weir");
+        let newer_ingress = newer_ingress(theirs, &format!("a.test{their_path}")).replace("Name: nginx", "Name: weir");
         let cluster = cluster(&[
             ingress("web", &own, &format!("a.test{path} one"), "")
                 .replace("ImplementationSpecific", "Prefix"),
-            guest,
+            newer_ingress,
         ]);
-        let answers = ["/api/x", "/api-v2/x"].map(|path| cluster.ask(HTTP, &format!("a.test{path}")));
+        let answers = ["/api/x", "/api-v2/x"].map(|path| cluster.send(HTTP, &format!("a.test{path}")));
         assert_eq!(
             answers,
             expected.map(|namespace| format!("{namespace}_one_8080")),
@@ -390,11 +390,11 @@ fn only_the_namespace_of_the_login_service_may_add_paths_below_an_authenticated_
     ] {
         let cluster = cluster(&[
             ingress("web", &format!("auth-url: '{url}'"), "a.test/ one", ""),
-            guest("", "a.test/login"),
-            of("app", 2031, &ingress("other", "", "a.test/other one", "")),
+            newer_ingress("", "a.test/login"),
+            in_namespace("app", 2031, &ingress("other", "", "a.test/other one", "")),
         ]);
         assert_eq!(
-            ["/login/start", "/other"].map(|path| cluster.ask(HTTP, &format!("a.test{path}"))),
+            ["/login/start", "/other"].map(|path| cluster.send(HTTP, &format!("a.test{path}"))),
             [outpost, "infra_one_8080"],
             "{url}"
         );
@@ -406,16 +406,16 @@ fn a_guest_cannot_answer_the_authentication_requests_of_an_older_ingress() {
     let cluster = cluster(&[
         ingress("web", "auth-url: 'https://id.test/check'", "a.test/ one", ""),
         ingress("login", "", "id.test/ two", ""),
-        guest("", "id.test/check"),
+        newer_ingress("", "id.test/check"),
     ]);
-    assert_eq!(cluster.ask(HTTP, "id.test/check"), "infra_two_8080");
+    assert_eq!(cluster.send(HTTP, "id.test/check"), "infra_two_8080");
 }
 
 #[test]
 fn a_guest_cannot_change_the_protocol_of_another_namespaces_upstream() {
     let cluster = cluster(&[
         ingress("web", "", "a.test/ one", ""),
-        guest("auth-url: 'https://one.infra.svc:8080/'", "b.test/"),
+        newer_ingress("auth-url: 'https://one.infra.svc:8080/'", "b.test/"),
     ]);
     assert!(cluster.upstream_of(&cluster.route("ingress_infra_web_0-0"))["tls"].is_null());
 }
@@ -424,7 +424,7 @@ fn a_guest_cannot_change_the_protocol_of_another_namespaces_upstream() {
 fn a_guest_cannot_replace_the_default_certificate_of_an_older_host() {
     let mut cluster = cluster(&[
         ingress("web", "", "a.test/ one", "tls: [{hosts: [a.test]}],"),
-        of("web", 2030, &ingress("guest", "", "a.test/api one", TLS)),
+        in_namespace("web", 2030, &ingress("guest", "", "a.test/api one", TLS)),
     ]);
     cluster.options.default_certificate = Some(crate::resources::Name::new("infra", "cert"));
     cluster.settle();
@@ -446,10 +446,10 @@ fn exclusive_hosts_also_hold_for_the_routes_of_a_gateway() {
     };
     let mut cluster = Cluster::new(
         &(route("old", "a.test, '*.b.test'", "/")
-            + &of("web", 2030, &route("new", "a.test, x.b.test, c.test", "/api"))),
+            + &in_namespace("web", 2030, &route("new", "a.test, x.b.test, c.test", "/api"))),
     );
     let answers = |cluster: &Cluster| {
-        ["a.test", "x.b.test", "c.test"].map(|host| cluster.ask("infra_all_80", &format!("{host}/api")))
+        ["a.test", "x.b.test", "c.test"].map(|host| cluster.send("infra_all_80", &format!("{host}/api")))
     };
     assert_eq!(answers(&cluster), ["web_one_8080"; 3]);
     cluster.options.has_exclusive_hosts = true;
@@ -507,13 +507,13 @@ fn an_excess_of_rules_affects_only_the_newest() {
     };
     let mut cluster = cluster(&[
         ingress("web", "limit-rps: '5'", "a.test/ one", ""),
-        of("app", 2030, &ingress("web", "", "b.test/ one", "")),
+        in_namespace("app", 2030, &ingress("web", "", "b.test/ one", "")),
     ]);
     cluster.put(&limited("old", 1));
     for number in 0..maxima::RULES / 16 {
-        cluster.put(&of("app", 2030, &limited(&format!("p{number}"), 16)));
+        cluster.put(&in_namespace("app", 2030, &limited(&format!("p{number}"), 16)));
     }
-    let answer = crate::translate::pipeline::answer(&cluster.objects, &cluster.options);
+    let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     let rules = answer.configuration.unwrap().limits.rules;
     assert_eq!(
         (
@@ -539,9 +539,9 @@ fn an_excess_of_listeners_leaves_the_ingresses_their_ports() {
         .map(|port| json!({"name": format!("p{port}"), "port": port, "protocol": "HTTP"}))
         .collect();
     for number in 0..16 {
-        cluster.put(&of("web", 2030, &format!("- {{kind: Gateway, name: g{number}, spec: {{gatewayClassName: weir, listeners: {listeners}}}}}")));
+        cluster.put(&in_namespace("web", 2030, &format!("- {{kind: Gateway, name: g{number}, spec: {{gatewayClassName: weir, listeners: {listeners}}}}}")));
     }
-    let answer = crate::translate::pipeline::answer(&cluster.objects, &cluster.options);
+    let answer = crate::translate::pipeline::translate(&cluster.objects, &cluster.options);
     let listen = answer.configuration.unwrap().listen;
     assert_eq!(
         listen
@@ -586,12 +586,12 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
     };
     let before = rules(&cluster);
     assert_eq!(before.len(), 2, "{before:?}");
-    cluster.put(&of(
+    cluster.put(&in_namespace(
         "web",
         2030,
         &route("free").replace("rules:", "hostnames: [b.test], rules:"),
     ));
-    cluster.put(&of(
+    cluster.put(&in_namespace(
         "app",
         2030,
         "- {kind: KongConsumer, name: bob, username: bob, annotations: {konghq.com/plugins: team}}",
@@ -605,29 +605,29 @@ fn a_route_or_consumer_of_another_namespace_does_not_switch_off_a_consumers_limi
 #[test]
 fn a_guest_may_take_the_requests_that_no_older_path_matches() {
     let fallback = "defaultBackend: {service: {name: two, port: {number: 8080}}},";
-    let guest_fallback = of(
+    let guest_fallback = in_namespace(
         "web",
         2030,
         &ingress("guest", "", "a.test/b one", &fallback.replace("two", "one")),
     );
-    for (more, guest, expected) in [
+    for (more, newer_ingress, expected) in [
         (
             TLS,
-            guest("", "a.test/")
+            newer_ingress("", "a.test/")
                 .replace("Name: nginx", "Name: weir")
                 .replace("ImplementationSpecific", "Prefix"),
             "web_one_8080",
         ),
         ("", guest_fallback.clone(), "web_one_8080"),
-        (fallback, guest("", "a.test/"), "web_one_8080"),
+        (fallback, newer_ingress("", "a.test/"), "web_one_8080"),
         (fallback, guest_fallback, "infra_two_8080"),
     ] {
-        let cluster = cluster(&[ingress("web", "", "a.test/api one", more), guest.clone()]);
+        let cluster = cluster(&[ingress("web", "", "a.test/api one", more), newer_ingress.clone()]);
         assert_eq!(
-            cluster.ask(HTTP, "a.test/x scheme:http"),
+            cluster.send(HTTP, "a.test/x scheme:http"),
             expected,
-            "{more} {guest}"
+            "{more} {newer_ingress}"
         );
-        assert_eq!(cluster.ask(HTTP, "a.test/api scheme:https"), "infra_one_8080");
+        assert_eq!(cluster.send(HTTP, "a.test/api scheme:https"), "infra_one_8080");
     }
 }

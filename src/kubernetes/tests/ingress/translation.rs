@@ -8,7 +8,7 @@ use crate::tests::{Cluster, assert_resolves, elements, text};
 
 /// What the Gateway of all Ingresses is called.
 const LISTENER: &str = "weir_ingress__80";
-const SECURE: &str = "weir_ingress__443";
+const HTTPS_LISTENER: &str = "weir_ingress__443";
 
 const CLASS: &str =
     "- {kind: IngressClass, namespace: '', name: weir, spec: {controller: weir-gateway.github.io/gateway}}";
@@ -52,7 +52,7 @@ fn routes(cluster: &Cluster) -> Vec<Value> {
 }
 
 fn events(cluster: &Cluster) -> Vec<String> {
-    let (_, answer) = crate::translate::pipeline::worked_out(&cluster.objects, &cluster.options);
+    let (_, answer) = crate::translate::pipeline::translate_with_document(&cluster.objects, &cluster.options);
     answer
         .events
         .iter()
@@ -72,15 +72,15 @@ fn paths_are_matched_as_their_types_say_and_the_ingress_has_an_address() {
         let cluster = cluster("", &ingress("weir", "", &path(written, r#type)));
         for path in taken {
             assert_eq!(
-                cluster.ask(LISTENER, &format!("a.test{path}")),
+                cluster.send(LISTENER, &format!("a.test{path}")),
                 "infra_one_8080",
                 "{written} {path}"
             );
-            assert_eq!(cluster.ask(LISTENER, &format!("b.test{path}")), "404");
+            assert_eq!(cluster.send(LISTENER, &format!("b.test{path}")), "404");
         }
         for path in others {
             assert_eq!(
-                cluster.ask(LISTENER, &format!("a.test{path}")),
+                cluster.send(LISTENER, &format!("a.test{path}")),
                 "404",
                 "{written} {path}"
             );
@@ -94,7 +94,7 @@ fn paths_are_matched_as_their_types_say_and_the_ingress_has_an_address() {
 fn an_ingress_is_weirs_by_its_class_or_if_weir_has_the_default_or_took_over_from_its_controller() {
     let is_served = |others: &str, class: &str, classes: &str| {
         let one = ingress(class, "", &path("/", "Prefix")).replace("ingressClassName: none, ", "");
-        cluster(others, &(one + classes)).ask(LISTENER, "a.test/") != "404"
+        cluster(others, &(one + classes)).send(LISTENER, "a.test/") != "404"
     };
     let class = |name: &str, controller: &str, default: &str| {
         format!(
@@ -132,7 +132,7 @@ fn an_ingress_is_weirs_by_its_class_or_if_weir_has_the_default_or_took_over_from
 }
 
 #[test]
-fn annotations_of_ingress_nginx_do_what_they_did() {
+fn ingress_nginx_annotations_keep_their_effect() {
     let of = |annotation: &str, written: &str, r#type: &str| {
         let annotation = format!(
             "nginx.ingress.kubernetes.io/{}",
@@ -244,7 +244,7 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
         let listeners = elements(&cluster.document["listen"]);
         let secure = listeners
             .iter()
-            .find(|listener| text(&listener["name"]) == SECURE)
+            .find(|listener| text(&listener["name"]) == HTTPS_LISTENER)
             .unwrap();
         assert_eq!(text(&secure["tls"]["certificates"][0]["hosts"][0]), "a.test");
     }
@@ -262,7 +262,7 @@ fn clients_are_sent_to_https_where_there_is_a_certificate_unless_the_ingress_say
 }
 
 #[test]
-fn annotations_of_kong_do_what_they_did() {
+fn kong_annotations_keep_their_effect() {
     let of = |annotations: &str, written: &str| {
         let cluster = cluster(
             "kong",
@@ -297,10 +297,10 @@ fn annotations_of_kong_do_what_they_did() {
 fn a_limit_may_be_attached_to_an_ingress_and_one_without_a_service_answers_503() {
     let policy = "- {kind: LimitPolicy, name: p, spec: {targetRefs: [{group: networking.k8s.io, kind: Ingress, name: web}], rules: [{windows: 5/minute}]}}\n";
     let mut cluster = cluster("", &(ingress("weir", "", &path("/", "Prefix")) + policy));
-    assert_eq!(cluster.told("LimitPolicy p"), "web: Accepted Enforced");
+    assert_eq!(cluster.conditions("LimitPolicy p"), "web: Accepted Enforced");
     cluster.objects.remove(Kind::Service, &Name::new("infra", "one"));
     cluster.settle();
-    assert_eq!(cluster.ask(LISTENER, "a.test/"), "503");
+    assert_eq!(cluster.send(LISTENER, "a.test/"), "503");
     assert_eq!(
         events(&cluster),
         ["Ingress infra/web: Service `infra/one` not found"]

@@ -53,8 +53,8 @@ fn annotations_that_narrow_a_match_are_never_dropped() {
     ] {
         let cluster = cluster(annotations, "");
         for listener in ["infra_same_80", "weir_ingress__80"] {
-            assert_eq!(cluster.ask(listener, unmatched), "404", "{annotations}");
-            assert_eq!(cluster.ask(listener, matched), "infra_api_80", "{annotations}");
+            assert_eq!(cluster.send(listener, unmatched), "404", "{annotations}");
+            assert_eq!(cluster.send(listener, matched), "infra_api_80", "{annotations}");
         }
     }
 }
@@ -81,8 +81,8 @@ fn an_unusable_match_annotation_closes_the_rule_instead_of_exposing_another_rout
         );
         cluster.settle();
         for listener in ["infra_same_80", "weir_ingress__80"] {
-            assert_eq!(cluster.ask(listener, "a.test/api"), "503", "{annotation}");
-            assert_eq!(cluster.ask(listener, "a.test/"), "infra_one_8080", "{annotation}");
+            assert_eq!(cluster.send(listener, "a.test/api"), "503", "{annotation}");
+            assert_eq!(cluster.send(listener, "a.test/"), "infra_one_8080", "{annotation}");
         }
         let events = cluster.events();
         for object in ["HTTPRoute infra/a", "Ingress infra/a"] {
@@ -123,7 +123,7 @@ fn annotations_are_intersected_with_the_conditions_of_a_rule() {
         {{matches: [{{path: {{value: /other}}}}], backendRefs: [{{name: one, port: 8080}}]}}]}}}}"
         ));
         assert_eq!(
-            cluster.ask("infra_same_80", request),
+            cluster.send("infra_same_80", request),
             expected,
             "{annotation}: {request}"
         );
@@ -268,6 +268,6 @@ fn an_extension_ref_attaches_a_plugin_to_one_rule() {
         cluster.document["rules"][0]["route"],
         json!(["http_infra_a_limited"])
     );
-    assert_eq!(cluster.ask("infra_same_80", "a.test/closed"), "503");
-    assert_eq!(cluster.ask("infra_same_80", "a.test/"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/closed"), "503");
+    assert_eq!(cluster.send("infra_same_80", "a.test/"), "infra_one_8080");
 }

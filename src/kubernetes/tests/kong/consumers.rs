@@ -14,7 +14,7 @@ fn route(namespace: &str) -> String {
 }
 
 /// The cluster plugin `p`, and a consumer or group in the namespace `app` that references it.
-fn referenced(plugin: &str, kind: &str) -> String {
+fn referenced_plugin(plugin: &str, kind: &str) -> String {
     format!(
         "
 - {{kind: KongClusterPlugin, namespace: '', name: p, plugin: {plugin}}}
@@ -37,7 +37,7 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
         ),
     ] {
         for kind in KINDS {
-            let cluster = Cluster::new(&(route("app") + &route("web") + &referenced(plugin, kind)));
+            let cluster = Cluster::new(&(route("app") + &route("web") + &referenced_plugin(plugin, kind)));
             for name in ["http_app_a_0", "http_web_a_0"] {
                 assert_eq!(cluster.route(name).pointer(pointer), Some(&expected), "{plugin}");
             }
@@ -51,7 +51,7 @@ fn an_access_plugin_stays_on_its_routes_for_all_clients() {
 
 #[test]
 fn a_consumer_with_an_access_plugin_of_its_own_is_left_out() {
-    let cluster = Cluster::new(&referenced(ALLOWLIST, "KongConsumer"));
+    let cluster = Cluster::new(&referenced_plugin(ALLOWLIST, "KongConsumer"));
     assert_eq!(cluster.document["consumers"], Value::Null);
 }
 
@@ -60,7 +60,7 @@ fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
     let auth = "
 - {kind: KongClusterPlugin, namespace: '', name: key, labels: {global: 'true'}, plugin: key-auth}";
     for kind in KINDS {
-        let limit = referenced("rate-limiting, config: {minute: 5}", kind);
+        let limit = referenced_plugin("rate-limiting, config: {minute: 5}", kind);
         let cluster = Cluster::new(&(route("app") + &route("web") + &limit + auth));
         let rules = elements(&cluster.document["rules"]);
         let scopes: Vec<_> = rules
@@ -78,7 +78,7 @@ fn a_limit_is_scoped_only_on_routes_in_the_namespace_of_the_consumer() {
 
 #[test]
 fn a_transformer_stays_on_routes_in_other_namespaces() {
-    let plugin = referenced(
+    let plugin = referenced_plugin(
         "request-transformer, config: {remove: {headers: [x-a]}}",
         "KongConsumer",
     );

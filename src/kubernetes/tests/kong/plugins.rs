@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::tests::{Cluster, assert_resolves, elements, text};
 
 /// A route with two rules, of which the second leads to an annotated Service.
-fn shop(annotations: &str, of_service: &str) -> String {
+fn shop_route(annotations: &str, of_service: &str) -> String {
     format!(
         "
 - {{kind: Service, name: echo, annotations: {{konghq.com/plugins: '{of_service}'}}, spec: {{ports: [{{port: 80}}]}}}}
@@ -52,11 +52,11 @@ const LIMIT: &str = "
 - {kind: KongPlugin, name: seven, plugin: rate-limiting, config: {minute: 7, policy: redis, redis_host: redis}}";
 
 #[test]
-fn a_limit_counts_apart_for_each_route_or_service_that_names_it_and_the_route_goes_first() {
-    let cluster = Cluster::new(&(shop("", "five") + LIMIT));
+fn a_limit_counts_per_route_or_service_and_the_route_takes_precedence() {
+    let cluster = Cluster::new(&(shop_route("", "five") + LIMIT));
     let of_service = "infra_five_service: 5/minute by upstream+ip on http_infra_shop_echo";
     assert_eq!(rules(&cluster), [of_service]);
-    let cluster = Cluster::new(&(shop(&plugins("seven"), "five") + LIMIT));
+    let cluster = Cluster::new(&(shop_route(&plugins("seven"), "five") + LIMIT));
     let of_route = "infra_seven: 7/minute by route+ip on http_infra_shop_cart http_infra_shop_echo";
     assert_eq!(rules(&cluster), [of_route]);
     // Whatever their policies say.
@@ -65,8 +65,8 @@ fn a_limit_counts_apart_for_each_route_or_service_that_names_it_and_the_route_go
 }
 
 #[test]
-fn callers_prove_who_they_are_and_have_limits_of_their_own() {
-    let objects = shop(&plugins("key, five, paid"), "")
+fn consumers_authenticate_and_have_their_own_limits() {
+    let objects = shop_route(&plugins("key, five, paid"), "")
         + LIMIT
         + "
 - {kind: KongPlugin, name: key, plugin: key-auth}
@@ -95,7 +95,7 @@ fn callers_prove_who_they_are_and_have_limits_of_their_own() {
 }
 
 #[test]
-fn what_may_keep_callers_out_closes_its_routes_where_it_cannot_be_followed_and_no_others() {
+fn an_unusable_access_plugin_closes_only_its_own_routes() {
     for plugin in [
         "",
         "- {kind: KongPlugin, name: p, plugin: ldap-auth}",
@@ -103,10 +103,10 @@ fn what_may_keep_callers_out_closes_its_routes_where_it_cannot_be_followed_and_n
         "- {kind: KongPlugin, name: p, plugin: ip-restriction, config: {allow: [nobody]}}",
         "- {kind: KongPlugin, name: p, plugin: ip-restriction, configFrom: {secretKeyRef: {name: none, key: a}}}",
     ] {
-        let cluster = Cluster::new(&(shop(&plugins("p"), "") + plugin));
-        assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "503", "{plugin}");
+        let cluster = Cluster::new(&(shop_route(&plugins("p"), "") + plugin));
+        assert_eq!(cluster.send("infra_same_80", "a.test/cart"), "503", "{plugin}");
         assert_eq!(
-            cluster.ask("infra_all_80", "a.test/cart"),
+            cluster.send("infra_all_80", "a.test/cart"),
             "infra_one_8080",
             "{plugin}"
         );
@@ -117,9 +117,9 @@ fn what_may_keep_callers_out_closes_its_routes_where_it_cannot_be_followed_and_n
         "- {kind: KongPlugin, name: p, plugin: rate-limiting, config: {minute: none}}",
         "- {kind: KongPlugin, name: p, plugin: rate-limiting, disabled: true, config: {minute: 5}}",
     ] {
-        let cluster = Cluster::new(&(shop(&plugins("p"), "") + plugin));
+        let cluster = Cluster::new(&(shop_route(&plugins("p"), "") + plugin));
         assert_eq!(
-            cluster.ask("infra_same_80", "a.test/cart"),
+            cluster.send("infra_same_80", "a.test/cart"),
             "infra_one_8080",
             "{plugin}"
         );
@@ -128,22 +128,22 @@ fn what_may_keep_callers_out_closes_its_routes_where_it_cannot_be_followed_and_n
 }
 
 #[test]
-fn a_plugin_of_another_namespace_needs_leave() {
+fn a_plugin_of_another_namespace_needs_a_grant() {
     let plugin =
         "- {kind: KongPlugin, namespace: app, name: five, plugin: rate-limiting, config: {minute: 5}}\n";
     let grant = "- {kind: ReferenceGrant, namespace: app, name: a, spec: {
         from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: infra}], to: [{group: configuration.konghq.com, kind: KongPlugin}]}}";
-    let objects = shop(&plugins("app:five"), "") + plugin;
+    let objects = shop_route(&plugins("app:five"), "") + plugin;
     let cluster = Cluster::new(&objects);
-    assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "503");
+    assert_eq!(cluster.send("infra_same_80", "a.test/cart"), "503");
     let cluster = Cluster::new(&(objects + grant));
-    assert_eq!(cluster.ask("infra_same_80", "a.test/cart"), "infra_one_8080");
+    assert_eq!(cluster.send("infra_same_80", "a.test/cart"), "infra_one_8080");
     assert_eq!(rules(&cluster).len(), 1);
 }
 
 #[test]
-fn a_plugin_for_everything_gives_way_to_those_of_routes() {
-    let objects = shop(&plugins("five"), "")
+fn route_plugins_override_a_global_plugin() {
+    let objects = shop_route(&plugins("five"), "")
         + LIMIT
         + "
 - {kind: KongClusterPlugin, namespace: '', name: all, labels: {global: 'true'}, plugin: rate-limiting, config: {minute: 50}}
@@ -162,7 +162,7 @@ fn a_plugin_for_everything_gives_way_to_those_of_routes() {
 
 #[test]
 fn a_plugin_may_answer_in_place_of_the_service_or_change_what_it_gets() {
-    let objects = shop(&plugins("end"), "change")
+    let objects = shop_route(&plugins("end"), "change")
         + "
 - {kind: KongPlugin, name: end, plugin: request-termination, config: {status_code: 418, message: no}}
 - {kind: KongPlugin, name: change, plugin: request-transformer, config: {add: {headers: ['x-a:b']}}}";

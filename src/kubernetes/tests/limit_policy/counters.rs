@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use weir_rules::{CountBy, RuleScope, Tokens};
+use weir_rules::{CountBy, RuleScope, LlmTokens};
 
 use crate::tests::Cluster;
 use crate::tests::ingress::nginx::{cluster, ingress};
@@ -21,7 +21,7 @@ const LIMITED: &str = "
 
 /// The counters of each proxy route whose name starts with `prefix`: rule names with their route or upstream keys.
 fn counters(cluster: &Cluster, prefix: &str) -> BTreeSet<BTreeSet<String>> {
-    let config = crate::translate::pipeline::answer(&cluster.objects, &cluster.options)
+    let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
     let names = &config.counter_names;
@@ -118,10 +118,10 @@ fn a_policy_keeps_the_prices_of_its_models() {
     hits: {usage: cost, all: 50, prices: {gpt-4.1_myModel: {input: 2, cacheRead: 0.000001, output: 10}, other: {input: 9, output: 9}}}}]}}
 ";
     let cluster = cluster(&[ingress("web", "", "a.test/ one", ""), policy.to_owned()]);
-    let config = crate::translate::pipeline::answer(&cluster.objects, &cluster.options)
+    let config = crate::translate::pipeline::translate(&cluster.objects, &cluster.options)
         .configuration
         .unwrap();
-    let tokens = Tokens {
+    let tokens = LlmTokens {
         input: 100,
         cache_read: 3_000_000,
         cache_write: 0,

@@ -53,7 +53,7 @@ fn rules(cluster: &Cluster) -> Vec<String> {
 }
 
 #[test]
-fn a_limit_is_for_what_comes_by_its_targets_and_tells_whether_it_is_in_force() {
+fn a_policy_limits_its_targets_and_reports_whether_it_is_enforced() {
     let limit = "{name: a, windows: 5/minute}";
     for (kind, name, section, expected) in [
         // What the listener for a host takes is a route of its own there.
@@ -66,7 +66,7 @@ fn a_limit_is_for_what_comes_by_its_targets_and_tells_whether_it_is_in_force() {
         let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &target(kind, name, section), limit)));
         assert_eq!(rules(&cluster), [format!("infra_p_a: {expected}")]);
         assert_eq!(
-            cluster.told("LimitPolicy p"),
+            cluster.conditions("LimitPolicy p"),
             format!("{name}: Accepted Enforced")
         );
         assert_resolves(&cluster, name);
@@ -74,7 +74,7 @@ fn a_limit_is_for_what_comes_by_its_targets_and_tells_whether_it_is_in_force() {
 }
 
 #[test]
-fn a_default_gives_way_to_what_is_further_down_and_others_count_as_well() {
+fn a_more_specific_policy_replaces_only_default_rules() {
     let platform = "{name: default, default: true, windows: 5/minute}, {name: most, windows: 100/minute}";
     let team = "{name: own, windows: 50/minute}";
     let objects = SHOP.to_owned()
@@ -92,7 +92,7 @@ fn a_default_gives_way_to_what_is_further_down_and_others_count_as_well() {
 }
 
 #[test]
-fn a_policy_that_is_wrong_limits_nobody_says_why_and_harms_no_other() {
+fn an_invalid_policy_is_reported_and_affects_no_other() {
     let fine = policy("fine", &target("HTTPRoute", "cart", ""), "{windows: 7/minute}");
     for (targets, rules_of, told) in [
         (
@@ -122,15 +122,15 @@ fn a_policy_that_is_wrong_limits_nobody_says_why_and_harms_no_other() {
         ),
     ] {
         let cluster = Cluster::new(&(SHOP.to_owned() + &policy("p", &targets, rules_of) + &fine));
-        assert_eq!(cluster.told("LimitPolicy p"), told, "{rules_of}");
-        assert_eq!(cluster.told("LimitPolicy fine"), "cart: Accepted Enforced");
+        assert_eq!(cluster.conditions("LimitPolicy p"), told, "{rules_of}");
+        assert_eq!(cluster.conditions("LimitPolicy fine"), "cart: Accepted Enforced");
         assert_eq!(rules(&cluster), ["infra_fine_0: 2*pay 2*rest"]);
         assert_resolves(&cluster, rules_of);
     }
 }
 
 #[test]
-fn rules_that_exclude_one_another_do_so_in_their_policy_and_one_that_is_left_alone_stands_alone() {
+fn one_of_is_scoped_to_its_policy_and_dropped_from_a_lone_rule() {
     let rules_of = "{name: a, oneOf: s, by: 'header:x-a', missing: skip, windows: 5/minute}, {name: b, oneOf: s, default: true, windows: 6/minute}";
     let policies = policy("p", &target("Gateway", "shop", ""), rules_of);
     let cluster = Cluster::new(&(SHOP.to_owned() + &policies));

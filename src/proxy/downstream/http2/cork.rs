@@ -12,15 +12,15 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Four full TLS records (RFC 8446 §5.1), and as much as rustls takes at once.
-const GATHERED_BYTES_MAX: usize = 64 * 1024;
+const BUFFER_BYTES_MAX: usize = 64 * 1024;
 
 /// A stream on which a flush sends nothing: whoever polls its writer has a copy, and calls [`Cork::poll_send`] afterwards.
-pub(crate) struct Cork<T>(Rc<RefCell<Corked<T>>>);
+pub(crate) struct Cork<T>(Rc<RefCell<CorkState<T>>>);
 
-struct Corked<T> {
+struct CorkState<T> {
     io: T,
     /// Has no room while it is empty: a connection that waits holds none.
-    gathered: Vec<u8>,
+    buffer: Vec<u8>,
     /// How many of these are gone, once they are being sent. No more are taken then.
     sent: Option<usize>,
 }
@@ -33,23 +33,23 @@ impl<T> Clone for Cork<T> {
 
 impl<T: AsyncWrite + Unpin> Cork<T> {
     pub(crate) fn new(io: T) -> Self {
-        Self(Rc::new(RefCell::new(Corked {
+        Self(Rc::new(RefCell::new(CorkState {
             io,
-            gathered: Vec::new(),
+            buffer: Vec::new(),
             sent: None,
         })))
     }
 
     /// Returns the stream, unless a clone still exists.
     pub(crate) fn into_inner(self) -> Option<T> {
-        Rc::into_inner(self.0).map(|corked| corked.into_inner().io)
+        Rc::into_inner(self.0).map(|state| state.into_inner().io)
     }
 
     /// Sends all that was gathered.
     pub(crate) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut corked = self.0.borrow_mut();
-        let was_blocked = corked.sent.is_some();
-        let polled = corked.poll_send(cx);
+        let mut state = self.0.borrow_mut();
+        let was_blocked = state.sent.is_some();
+        let polled = state.poll_send(cx);
         if was_blocked && polled.is_ready() {
             // The writer may wait for this room, and the socket has no more to tell of.
             cx.waker().wake_by_ref();
@@ -58,20 +58,20 @@ impl<T: AsyncWrite + Unpin> Cork<T> {
     }
 }
 
-impl<T: AsyncWrite + Unpin> Corked<T> {
+impl<T: AsyncWrite + Unpin> CorkState<T> {
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.gathered.is_empty() {
+        if self.buffer.is_empty() {
             return Poll::Ready(Ok(()));
         }
         let sent = self.sent.get_or_insert(0);
-        while let Some(rest @ [_, ..]) = self.gathered.get(*sent..) {
+        while let Some(rest @ [_, ..]) = self.buffer.get(*sent..) {
             match ready!(Pin::new(&mut self.io).poll_write(cx, rest))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 written => *sent += written,
             }
         }
         ready!(Pin::new(&mut self.io).poll_flush(cx))?;
-        (self.gathered, self.sent) = (Vec::new(), None);
+        (self.buffer, self.sent) = (Vec::new(), None);
         Poll::Ready(Ok(()))
     }
 }
@@ -96,20 +96,20 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let mut corked = self.0.borrow_mut();
-        if corked.sent.is_some() || corked.gathered.len() == GATHERED_BYTES_MAX {
-            ready!(corked.poll_send(cx))?;
+        let mut state = self.0.borrow_mut();
+        if state.sent.is_some() || state.buffer.len() == BUFFER_BYTES_MAX {
+            ready!(state.poll_send(cx))?;
         }
-        let (before, gathered) = (corked.gathered.len(), &mut corked.gathered);
+        let (before, buffer) = (state.buffer.len(), &mut state.buffer);
         if before > 0 {
             // More than one write: it would grow again and again.
-            gathered.reserve_exact(GATHERED_BYTES_MAX - before);
+            buffer.reserve_exact(BUFFER_BYTES_MAX - before);
         }
         for part in parts {
-            let room = GATHERED_BYTES_MAX - gathered.len();
-            gathered.extend_from_slice(part.get(..room).unwrap_or(part));
+            let remaining = BUFFER_BYTES_MAX - buffer.len();
+            buffer.extend_from_slice(part.get(..remaining).unwrap_or(part));
         }
-        Poll::Ready(Ok(gathered.len() - before))
+        Poll::Ready(Ok(buffer.len() - before))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -117,9 +117,9 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Cork<T> {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let mut corked = self.0.borrow_mut();
-        ready!(corked.poll_send(cx))?;
-        Pin::new(&mut corked.io).poll_shutdown(cx)
+        let mut state = self.0.borrow_mut();
+        ready!(state.poll_send(cx))?;
+        Pin::new(&mut state.io).poll_shutdown(cx)
     }
 }
 
@@ -152,8 +152,8 @@ mod tests {
         let (near, mut far) = duplex(1_000);
         let mut writer = Cork::new(near);
         let all: Vec<u8> = (0..200_000).map(|at| (at % 251) as u8).collect();
-        assert_eq!(writer.write(&all).await.unwrap(), GATHERED_BYTES_MAX);
-        let rest = &all[GATHERED_BYTES_MAX..];
+        assert_eq!(writer.write(&all).await.unwrap(), BUFFER_BYTES_MAX);
+        let rest = &all[BUFFER_BYTES_MAX..];
         assert!(writer.write(rest).now_or_never().is_none());
         let writing = async {
             writer.write_all(rest).await?;

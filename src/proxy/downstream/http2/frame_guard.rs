@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::frame_meter::{Fault, FrameMeter};
+use super::frame_meter::{FrameViolation, FrameMeter};
 use crate::connection::io_state::ConnectionIo;
 use crate::transport::write_through::write_through;
 
@@ -15,66 +15,66 @@ use crate::transport::write_through::write_through;
 pub(crate) struct FrameGuard<T> {
     io: T,
     meter: FrameMeter,
-    ledger: Arc<ConnectionIo>,
-    fault: Option<Fault>,
-    is_told: bool,
+    io_state: Arc<ConnectionIo>,
+    error: Option<FrameViolation>,
+    has_sent_goaway: bool,
 }
 
 impl<T> FrameGuard<T> {
-    pub(crate) fn new(io: T, ledger: Arc<ConnectionIo>) -> Self {
+    pub(crate) fn new(io: T, io_state: Arc<ConnectionIo>) -> Self {
         Self {
             io,
             meter: FrameMeter::new(),
-            ledger,
-            fault: None,
-            is_told: false,
+            io_state,
+            error: None,
+            has_sent_goaway: false,
         }
     }
 
-    fn wrote(&mut self, polled: &Poll<io::Result<usize>>) {
+    fn record_write(&mut self, polled: &Poll<io::Result<usize>>) {
         if let Poll::Ready(Ok(bytes)) = polled {
-            let mut spent = self.ledger.spent();
-            self.ledger.discount(self.meter.wrote(*bytes, &mut spent));
-            self.ledger.set_spent(spent);
+            let mut debt = self.io_state.control_debt();
+            self.io_state.exclude_written(self.meter.record_write(*bytes, &mut debt));
+            self.io_state.set_control_debt(debt);
         }
     }
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> FrameGuard<T> {
-    /// Tells the client of `fault`, once, as far as there is room to: the connection ends anyway.
-    fn end(&mut self, cx: &mut Context<'_>, fault: Fault) -> io::Error {
-        if !self.is_told {
-            self.is_told = true;
-            let farewell = self.meter.farewell(fault);
-            let _ = Pin::new(&mut self.io).poll_write(cx, &farewell);
+    /// Tells the client of `error`, once, as far as there is room to: the connection ends anyway.
+    fn fail(&mut self, cx: &mut Context<'_>, error: FrameViolation) -> io::Error {
+        if !self.has_sent_goaway {
+            self.has_sent_goaway = true;
+            let goaway = self.meter.goaway(error);
+            let _ = Pin::new(&mut self.io).poll_write(cx, &goaway);
             let _ = Pin::new(&mut self.io).poll_flush(cx);
         }
-        io::Error::new(io::ErrorKind::InvalidData, fault)
+        io::Error::new(io::ErrorKind::InvalidData, error)
     }
 }
 
 impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for FrameGuard<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if let Some(fault) = this.fault {
-            return Poll::Ready(Err(this.end(cx, fault)));
+        if let Some(error) = this.error {
+            return Poll::Ready(Err(this.fail(cx, error)));
         }
-        let mut spent = this.ledger.spent();
-        this.meter.sent_data(this.ledger.take_data_frames());
+        let mut debt = this.io_state.control_debt();
+        this.meter.record_data_frames(this.io_state.take_data_frames());
         let before = buf.filled().len();
         ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
         let read = buf.filled().get(before..).unwrap_or_default();
-        let (passed, weighed) = this.meter.read(read, &mut spent);
+        let (passed, result) = this.meter.inspect(read, &mut debt);
         buf.set_filled(before + passed);
-        this.fault = weighed.err();
-        this.ledger.set_spent(spent);
-        this.ledger.count_opened(this.meter.take_opened());
-        match this.fault {
+        this.error = result.err();
+        this.io_state.set_control_debt(debt);
+        this.io_state.count_streams(this.meter.take_opened());
+        match this.error {
             // What came before is answered first.
-            Some(fault) if passed == 0 => Poll::Ready(Err(this.end(cx, fault))),
+            Some(error) if passed == 0 => Poll::Ready(Err(this.fail(cx, error))),
             _ => Poll::Ready(Ok(())),
         }
     }
 }
 
-write_through!(impl[T: AsyncWrite + Unpin] for FrameGuard<T>, to io, telling wrote);
+write_through!(impl[T: AsyncWrite + Unpin] for FrameGuard<T>, to io, telling record_write);

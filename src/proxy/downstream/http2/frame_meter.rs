@@ -5,10 +5,10 @@
 //! useful traffic, and counts opened streams for the limit in `http2`. It also reports some errors with the code that
 //! RFC 9113 requires, where h2 has another or none.
 
-use super::open_streams::{ClientStreams, IsEnded};
+use super::open_streams::{ClientStreams, ClosedStream};
 
 /// Control frames that a connection may have sent for nothing; the worker's heartbeat makes up for some.
-const CONTROL_MAX: u32 = 1000;
+const CONTROL_DEBT_MAX: u32 = 1000;
 /// Control frames that a request makes up for, as Envoy allows window updates per DATA frame.
 const CONTROL_PER_REQUEST: u32 = 10;
 /// Control frames that each DATA frame sent to the client allows. grpc-go answers one with up to two WINDOW_UPDATEs, a PING
@@ -20,9 +20,9 @@ const DATA_BYTES_PER_CONTROL: usize = 1024;
 
 /// What a client that speaks HTTP/2 sends first (RFC 9113 §3.4).
 const PREFACE_BYTES: usize = 24;
-const HEAD_BYTES: usize = 9;
+const HEADER_BYTES: usize = 9;
 const SETTING_BYTES: usize = 6;
-const FAREWELL_BYTES: usize = HEAD_BYTES + 8;
+const GOAWAY_BYTES: usize = HEADER_BYTES + 8;
 
 /// Frame types (RFC 9113 §6).
 const DATA: u8 = 0;
@@ -37,7 +37,7 @@ const CONTINUATION: u8 = 9;
 
 /// Why a connection ends, with the code that its client is told (RFC 9113 §7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Fault {
+pub(crate) enum FrameViolation {
     /// A promise, which only servers make (RFC 9113 §8.4). h2 would read its header block first.
     #[error("client sent a PUSH_PROMISE frame")]
     Protocol = 1,
@@ -59,15 +59,15 @@ pub(crate) enum Fault {
 #[derive(Debug, Default)]
 pub(crate) struct FrameMeter {
     /// Bytes before the next frame's head.
-    skip: usize,
-    head: [u8; HEAD_BYTES],
-    filled: usize,
+    skip_bytes: usize,
+    head: [u8; HEADER_BYTES],
+    head_filled: usize,
     /// One setting, while a SETTINGS frame is passed over.
     setting: [u8; SETTING_BYTES],
     setting_filled: usize,
     streams: ClientStreams,
     /// A header block has begun and not ended: nothing but CONTINUATION may come, as h2 sees to.
-    is_in_block: bool,
+    is_in_headers: bool,
     /// Streams opened since the guard last took the count.
     opened: u32,
     /// Control frames allowed by sent DATA frames.
@@ -75,41 +75,41 @@ pub(crate) struct FrameMeter {
     /// Received DATA bytes that have not allowed a control frame yet.
     data_bytes: usize,
     /// Bytes that answer control frames and are yet to be written.
-    answers: usize,
+    reply_bytes: usize,
 }
 
 impl FrameMeter {
     pub(crate) fn new() -> Self {
         Self {
-            skip: PREFACE_BYTES,
+            skip_bytes: PREFACE_BYTES,
             ..Self::default()
         }
     }
 
     /// Weighs the frames that begin in `bytes`, the next ones of the connection, and answers how many of
     /// them may pass. `spent` is what control frames have cost so far.
-    pub(crate) fn read(&mut self, bytes: &[u8], spent: &mut u32) -> (usize, Result<(), Fault>) {
+    pub(crate) fn inspect(&mut self, bytes: &[u8], debt: &mut u32) -> (usize, Result<(), FrameViolation>) {
         let mut rest = bytes;
         while !rest.is_empty() {
             let at = bytes.len() - rest.len();
-            let (skipped, after) = rest.split_at(self.skip.min(rest.len()));
-            if self.is_settings()
-                && let Err(fault) = self.read_settings(skipped)
+            let (skipped, after) = rest.split_at(self.skip_bytes.min(rest.len()));
+            if self.is_in_settings()
+                && let Err(error) = self.read_settings(skipped)
             {
-                return (at, Err(fault));
+                return (at, Err(error));
             }
-            self.skip -= skipped.len();
-            let (part, after) = after.split_at(after.len().min(HEAD_BYTES - self.filled));
+            self.skip_bytes -= skipped.len();
+            let (part, after) = after.split_at(after.len().min(HEADER_BYTES - self.head_filled));
             for byte in part {
-                if let Some(place) = self.head.get_mut(self.filled) {
-                    *place = *byte;
+                if let Some(slot) = self.head.get_mut(self.head_filled) {
+                    *slot = *byte;
                 }
-                self.filled += 1;
+                self.head_filled += 1;
             }
-            if self.filled == HEAD_BYTES {
-                self.filled = 0;
-                if let Err(fault) = self.weigh(spent) {
-                    return (bytes.len() - rest.len() + skipped.len(), Err(fault));
+            if self.head_filled == HEADER_BYTES {
+                self.head_filled = 0;
+                if let Err(error) = self.check_frame(debt) {
+                    return (bytes.len() - rest.len() + skipped.len(), Err(error));
                 }
             }
             rest = after;
@@ -119,19 +119,19 @@ impl FrameMeter {
 
     /// Weighs `bytes` bytes that were written: what goes to the client is use of the connection, unless it
     /// only answers control frames. Returns how many of them do.
-    pub(crate) fn wrote(&mut self, bytes: usize, spent: &mut u32) -> usize {
-        let answering = bytes.min(self.answers);
-        self.answers -= answering;
-        let useful = bytes - answering;
+    pub(crate) fn record_write(&mut self, bytes: usize, debt: &mut u32) -> usize {
+        let replies = bytes.min(self.reply_bytes);
+        self.reply_bytes -= replies;
+        let useful = bytes - replies;
         if useful > 0 {
-            let made_up = u32::try_from(useful / 1024).unwrap_or(u32::MAX).saturating_add(2);
-            *spent = spent.saturating_sub(made_up);
+            let refund = u32::try_from(useful / 1024).unwrap_or(u32::MAX).saturating_add(2);
+            *debt = debt.saturating_sub(refund);
         }
-        answering
+        replies
     }
 
     /// Allows the control frames that may answer `frames` DATA frames.
-    pub(crate) fn sent_data(&mut self, frames: u32) {
+    pub(crate) fn record_data_frames(&mut self, frames: u32) {
         let earned = frames.saturating_mul(CONTROL_PER_DATA_FRAME);
         self.credit = self.credit.saturating_add(earned);
     }
@@ -141,118 +141,118 @@ impl FrameMeter {
         std::mem::take(&mut self.opened)
     }
 
-    fn charge(&mut self, spent: &mut u32) {
+    fn charge(&mut self, debt: &mut u32) {
         match self.credit.checked_sub(1) {
             Some(credit) => self.credit = credit,
-            None => *spent += 1,
+            None => *debt += 1,
         }
     }
 
     /// The GOAWAY that tells the client of `fault` (RFC 9113 §6.8).
-    pub(crate) fn farewell(&self, fault: Fault) -> [u8; FAREWELL_BYTES] {
-        let mut frame = [0; FAREWELL_BYTES];
-        let (head, payload) = frame.split_at_mut(HEAD_BYTES);
+    pub(crate) fn goaway(&self, error: FrameViolation) -> [u8; GOAWAY_BYTES] {
+        let mut frame = [0; GOAWAY_BYTES];
+        let (head, payload) = frame.split_at_mut(HEADER_BYTES);
         head.copy_from_slice(&[0, 0, 8, 7, 0, 0, 0, 0, 0]);
         let (stream, code) = payload.split_at_mut(4);
-        stream.copy_from_slice(&self.streams.last().to_be_bytes());
-        code.copy_from_slice(&(fault as u32).to_be_bytes());
+        stream.copy_from_slice(&self.streams.last_id().to_be_bytes());
+        code.copy_from_slice(&(error as u32).to_be_bytes());
         frame
     }
 
     /// What is passed over is the payload of SETTINGS. The preface comes before any head.
-    fn is_settings(&self) -> bool {
+    fn is_in_settings(&self) -> bool {
         let [.., kind, _, _, _, _, _] = self.head;
-        self.filled == 0 && kind == SETTINGS
+        self.head_filled == 0 && kind == SETTINGS
     }
 
-    fn read_settings(&mut self, payload: &[u8]) -> Result<(), Fault> {
+    fn read_settings(&mut self, payload: &[u8]) -> Result<(), FrameViolation> {
         const INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
         for byte in payload {
-            if let Some(place) = self.setting.get_mut(self.setting_filled) {
-                *place = *byte;
+            if let Some(slot) = self.setting.get_mut(self.setting_filled) {
+                *slot = *byte;
             }
             self.setting_filled += 1;
             if self.setting_filled == SETTING_BYTES {
                 self.setting_filled = 0;
                 let [a, b, high, ..] = self.setting;
                 if [a, b] == INITIAL_WINDOW_SIZE && high >= 0x80 {
-                    return Err(Fault::FlowControl);
+                    return Err(FrameViolation::FlowControl);
                 }
             }
         }
         Ok(())
     }
 
-    fn weigh(&mut self, spent: &mut u32) -> Result<(), Fault> {
+    fn check_frame(&mut self, debt: &mut u32) -> Result<(), FrameViolation> {
         const ACK: u8 = 1;
         const END_STREAM: u8 = 1;
         const END_HEADERS: u8 = 4;
         let [l0, l1, l2, kind, flags, s0, s1, s2, s3] = self.head;
-        self.skip = usize::from(l0) << 16 | usize::from(l1) << 8 | usize::from(l2);
+        self.skip_bytes = usize::from(l0) << 16 | usize::from(l1) << 8 | usize::from(l2);
         self.setting_filled = 0;
-        if !fits(kind, flags & ACK != 0, self.skip) {
-            return Err(Fault::FrameSize);
+        if !is_valid_length(kind, flags & ACK != 0, self.skip_bytes) {
+            return Err(FrameViolation::FrameSize);
         }
         let stream = u32::from_be_bytes([s0 & 0x7f, s1, s2, s3]);
-        let is_new = stream > self.streams.last();
-        if !self.is_in_block {
-            self.follow(kind, flags & END_STREAM != 0, stream)?;
+        let is_new = stream > self.streams.last_id();
+        if !self.is_in_headers {
+            self.track_stream(kind, flags & END_STREAM != 0, stream)?;
         }
         if let HEADERS | CONTINUATION = kind {
-            self.is_in_block = flags & END_HEADERS == 0;
+            self.is_in_headers = flags & END_HEADERS == 0;
         }
         match kind {
             // An empty one that ends nothing does nothing.
-            DATA if self.skip > 0 || flags & END_STREAM != 0 => {
-                let bytes = self.data_bytes + self.skip;
+            DATA if self.skip_bytes > 0 || flags & END_STREAM != 0 => {
+                let bytes = self.data_bytes + self.skip_bytes;
                 self.data_bytes = bytes % DATA_BYTES_PER_CONTROL;
                 let refund = u32::try_from(bytes / DATA_BYTES_PER_CONTROL).unwrap_or(0);
-                *spent = spent.saturating_sub(refund);
+                *debt = debt.saturating_sub(refund);
             }
             HEADERS if is_new => {
-                *spent = spent.saturating_sub(CONTROL_PER_REQUEST);
+                *debt = debt.saturating_sub(CONTROL_PER_REQUEST);
                 self.opened += 1;
                 // For its RST_STREAM and trailers, which may follow long after and together with those of other streams.
                 self.credit = self.credit.saturating_add(2);
             }
             // Which are answered, and their answers.
             SETTINGS | PING => {
-                self.charge(spent);
+                self.charge(debt);
                 if flags & ACK == 0 {
-                    self.answers += HEAD_BYTES + if kind == PING { 8 } else { 0 };
+                    self.reply_bytes += HEADER_BYTES + if kind == PING { 8 } else { 0 };
                 }
             }
-            _ => self.charge(spent),
+            _ => self.charge(debt),
         }
-        if *spent > CONTROL_MAX {
-            return Err(Fault::Flood);
+        if *debt > CONTROL_DEBT_MAX {
+            return Err(FrameViolation::Flood);
         }
         Ok(())
     }
 
     /// Keeps track of the streams that a client has yet to end.
-    fn follow(&mut self, kind: u8, ends: bool, stream: u32) -> Result<(), Fault> {
-        let followed = match kind {
-            HEADERS => self.streams.headers(stream, ends),
-            DATA => self.streams.data(stream, ends),
+    fn track_stream(&mut self, kind: u8, ends: bool, stream: u32) -> Result<(), FrameViolation> {
+        let tracked = match kind {
+            HEADERS => self.streams.on_headers(stream, ends),
+            DATA => self.streams.on_data(stream, ends),
             RST_STREAM => {
-                self.streams.reset(stream);
+                self.streams.on_reset(stream);
                 Ok(())
             }
-            PUSH_PROMISE => return Err(Fault::Protocol),
+            PUSH_PROMISE => return Err(FrameViolation::Protocol),
             _ => Ok(()),
         };
-        followed.map_err(|IsEnded| Fault::StreamClosed)
+        tracked.map_err(|ClosedStream| FrameViolation::StreamClosed)
     }
 }
 
 /// Whether a frame of `kind` can have a payload of `bytes` (RFC 9113 §6).
-fn fits(kind: u8, is_answer: bool, bytes: usize) -> bool {
+fn is_valid_length(kind: u8, is_ack: bool, bytes: usize) -> bool {
     match kind {
         PRIORITY => bytes == 5,
         RST_STREAM | WINDOW_UPDATE => bytes == 4,
         PING => bytes == 8,
-        SETTINGS => bytes.is_multiple_of(SETTING_BYTES) && !(is_answer && bytes > 0),
+        SETTINGS => bytes.is_multiple_of(SETTING_BYTES) && !(is_ack && bytes > 0),
         _ => true,
     }
 }
@@ -264,12 +264,12 @@ mod tests {
     fn frame(kind: u8, flags: u8, payload: usize) -> Vec<u8> {
         let length = u32::try_from(payload).unwrap().to_be_bytes();
         let mut frame = vec![length[1], length[2], length[3], kind, flags, 0, 0, 0, 1];
-        frame.resize(HEAD_BYTES + payload, 0);
+        frame.resize(HEADER_BYTES + payload, 0);
         frame
     }
 
     /// Gives each HEADERS in `bytes` the next stream, and other frames the last one.
-    fn number(mut bytes: &mut [u8], stream: &mut u32) {
+    fn assign_streams(mut bytes: &mut [u8], stream: &mut u32) {
         while let [l0, l1, l2, kind, _, s0, s1, s2, s3, rest @ ..] = bytes {
             *stream += if *kind == HEADERS { 2 } else { 0 };
             [*s0, *s1, *s2, *s3] = stream.to_be_bytes();
@@ -279,16 +279,16 @@ mod tests {
     }
 
     /// How many of `frame`, each after `before`, pass; at most 5,000.
-    fn passing(before: &[u8], frame: &[u8], written: usize) -> usize {
-        let (mut meter, mut spent, mut stream) = (FrameMeter::new(), 0, 1);
+    fn count_accepted(before: &[u8], frame: &[u8], written: usize) -> usize {
+        let (mut meter, mut debt, mut stream) = (FrameMeter::new(), 0, 1);
         let (mut before, mut frame) = (before.to_vec(), frame.to_vec());
-        meter.read(&[0; PREFACE_BYTES], &mut spent).1.unwrap();
+        meter.inspect(&[0; PREFACE_BYTES], &mut debt).1.unwrap();
         let one = |_: &usize| {
-            number(&mut before, &mut stream);
-            number(&mut frame, &mut stream);
-            let read = meter.read(&before, &mut spent).1;
-            let read = read.and_then(|()| meter.read(&frame, &mut spent).1);
-            meter.wrote(written, &mut spent);
+            assign_streams(&mut before, &mut stream);
+            assign_streams(&mut frame, &mut stream);
+            let read = meter.inspect(&before, &mut debt).1;
+            let read = read.and_then(|()| meter.inspect(&frame, &mut debt).1);
+            meter.record_write(written, &mut debt);
             read.is_ok()
         };
         (0..5000).take_while(one).count()
@@ -298,49 +298,49 @@ mod tests {
     fn frames_that_bring_nothing_are_bounded_and_those_of_a_used_connection_are_not() {
         let headers = frame(1, 5, 20);
         // PING, answered each time: the answers are no use of the connection.
-        assert_eq!(passing(&[], &frame(6, 0, 8), 17), 1000);
-        assert_eq!(passing(&[], &frame(4, 0, 0), 9), 1000);
-        assert_eq!(passing(&[], &frame(2, 0, 5), 0), 1000);
-        assert_eq!(passing(&[], &frame(0, 0, 0), 0), 1000);
-        assert_eq!(passing(&[], &frame(0xfa, 0, 100), 0), 1000);
+        assert_eq!(count_accepted(&[], &frame(6, 0, 8), 17), 1000);
+        assert_eq!(count_accepted(&[], &frame(4, 0, 0), 9), 1000);
+        assert_eq!(count_accepted(&[], &frame(2, 0, 5), 0), 1000);
+        assert_eq!(count_accepted(&[], &frame(0, 0, 0), 0), 1000);
+        assert_eq!(count_accepted(&[], &frame(0xfa, 0, 100), 0), 1000);
         // Resets without streams. Streams without a response are limited in `http2`.
-        assert_eq!(passing(&[], &frame(3, 0, 4), 0), 1000);
-        assert_eq!(passing(&headers, &frame(3, 0, 4), 0), 5000);
+        assert_eq!(count_accepted(&[], &frame(3, 0, 4), 0), 1000);
+        assert_eq!(count_accepted(&headers, &frame(3, 0, 4), 0), 5000);
         // A download, with two window updates for each frame; requests, each with pings.
-        assert_eq!(passing(&frame(8, 0, 4), &frame(8, 0, 4), 16 * 1024), 5000);
-        assert_eq!(passing(&headers, &frame(6, 0, 8).repeat(9), 9 * 17), 5000);
+        assert_eq!(count_accepted(&frame(8, 0, 4), &frame(8, 0, 4), 16 * 1024), 5000);
+        assert_eq!(count_accepted(&headers, &frame(6, 0, 8).repeat(9), 9 * 17), 5000);
         // Bodies, and the end of one.
-        assert_eq!(passing(&[], &frame(0, 0, 10), 0), 5000);
-        assert_eq!(passing(&[], &frame(0, 1, 0), 0), 5000);
+        assert_eq!(count_accepted(&[], &frame(0, 0, 10), 0), 5000);
+        assert_eq!(count_accepted(&[], &frame(0, 1, 0), 0), 5000);
     }
 
     #[test]
     fn received_data_allows_pings_by_its_bytes_and_not_by_its_frames() {
         let ping = frame(PING, 0, 8);
-        assert_eq!(passing(&frame(DATA, 0, 1), &ping, 17), 1000);
-        assert_eq!(passing(&frame(DATA, 1, 0), &ping, 17), 1000);
-        assert_eq!(passing(&frame(DATA, 0, 1024), &ping, 17), 5000);
-        assert_eq!(passing(&frame(DATA, 0, 128).repeat(8), &ping, 17), 5000);
+        assert_eq!(count_accepted(&frame(DATA, 0, 1), &ping, 17), 1000);
+        assert_eq!(count_accepted(&frame(DATA, 1, 0), &ping, 17), 1000);
+        assert_eq!(count_accepted(&frame(DATA, 0, 1024), &ping, 17), 5000);
+        assert_eq!(count_accepted(&frame(DATA, 0, 128).repeat(8), &ping, 17), 5000);
     }
 
     #[test]
     fn sent_data_frames_allow_their_answers_however_late_these_arrive() {
-        let (mut meter, mut spent) = (FrameMeter::new(), 0);
-        meter.sent_data(2000);
-        let answers = [frame(8, 0, 4).repeat(3), frame(6, 0, 8)].concat();
-        let bytes = [vec![0; PREFACE_BYTES], answers.repeat(2250)].concat();
-        assert_eq!(meter.read(&bytes, &mut spent).1, Ok(()));
-        assert_eq!(meter.read(&frame(8, 0, 4), &mut spent).1, Err(Fault::Flood));
+        let (mut meter, mut debt) = (FrameMeter::new(), 0);
+        meter.record_data_frames(2000);
+        let reply_bytes = [frame(8, 0, 4).repeat(3), frame(6, 0, 8)].concat();
+        let bytes = [vec![0; PREFACE_BYTES], reply_bytes.repeat(2250)].concat();
+        assert_eq!(meter.inspect(&bytes, &mut debt).1, Ok(()));
+        assert_eq!(meter.inspect(&frame(8, 0, 4), &mut debt).1, Err(FrameViolation::Flood));
     }
 
     #[test]
     fn where_reads_split_does_not_matter() {
         let bytes = [vec![0; PREFACE_BYTES], frame(6, 0, 8).repeat(1001)].concat();
         for size in [1, 7, 9, 17, 1000] {
-            let (mut meter, mut spent) = (FrameMeter::new(), 0);
+            let (mut meter, mut debt) = (FrameMeter::new(), 0);
             let mut pieces = bytes.chunks(size);
-            let flooded = pieces.any(|piece| meter.read(piece, &mut spent).1.is_err());
-            assert!(flooded && spent == 1001, "{size}");
+            let flooded = pieces.any(|piece| meter.inspect(piece, &mut debt).1.is_err());
+            assert!(flooded && debt == 1001, "{size}");
         }
     }
 
@@ -351,25 +351,25 @@ mod tests {
         window[2] = 6;
         let mut largest = settings(4, 0x7f);
         largest[2] = 6;
-        for (bytes, passing, expected) in [
-            (frame(6, 0, 7), 0, Err(Fault::FrameSize)),
-            (frame(2, 0, 4), 0, Err(Fault::FrameSize)),
-            (frame(3, 0, 5), 0, Err(Fault::FrameSize)),
-            (frame(4, 0, 5), 0, Err(Fault::FrameSize)),
-            (frame(4, 1, 6), 0, Err(Fault::FrameSize)),
-            (frame(8, 0, 3), 0, Err(Fault::FrameSize)),
-            (frame(5, 4, 10), 0, Err(Fault::Protocol)),
-            (frame(0, 0, 10), 0, Err(Fault::StreamClosed)),
-            (frame(1, 5, 10), 0, Err(Fault::StreamClosed)),
-            (window, HEAD_BYTES, Err(Fault::FlowControl)),
+        for (bytes, accepted, expected) in [
+            (frame(6, 0, 7), 0, Err(FrameViolation::FrameSize)),
+            (frame(2, 0, 4), 0, Err(FrameViolation::FrameSize)),
+            (frame(3, 0, 5), 0, Err(FrameViolation::FrameSize)),
+            (frame(4, 0, 5), 0, Err(FrameViolation::FrameSize)),
+            (frame(4, 1, 6), 0, Err(FrameViolation::FrameSize)),
+            (frame(8, 0, 3), 0, Err(FrameViolation::FrameSize)),
+            (frame(5, 4, 10), 0, Err(FrameViolation::Protocol)),
+            (frame(0, 0, 10), 0, Err(FrameViolation::StreamClosed)),
+            (frame(1, 5, 10), 0, Err(FrameViolation::StreamClosed)),
+            (window, HEADER_BYTES, Err(FrameViolation::FlowControl)),
             (largest.clone(), largest.len(), Ok(())),
         ] {
-            let (mut meter, mut spent) = (FrameMeter::new(), 0);
+            let (mut meter, mut debt) = (FrameMeter::new(), 0);
             let opening = [vec![0; PREFACE_BYTES], frame(1, 5, 3)].concat();
-            let (pass, result) = meter.read(&[opening.clone(), bytes].concat(), &mut spent);
-            assert_eq!((pass - opening.len(), result), (passing, expected));
-            let farewell = meter.farewell(Fault::FrameSize);
-            assert_eq!(farewell, [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 6]);
+            let (pass, result) = meter.inspect(&[opening.clone(), bytes].concat(), &mut debt);
+            assert_eq!((pass - opening.len(), result), (accepted, expected));
+            let goaway = meter.goaway(FrameViolation::FrameSize);
+            assert_eq!(goaway, [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 6]);
         }
     }
 }

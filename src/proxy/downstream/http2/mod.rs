@@ -29,10 +29,10 @@ use h2::{Ping, PingPong, Reason};
 use tokio::time::{Sleep, sleep};
 use weir_config::ProxyConfig;
 
-use super::preface::Prefixed;
+use super::preface::PrefixedStream;
 use crate::connection::io_state::ConnectionIo;
 use crate::connection::{Connection, Signal};
-use crate::protocol::http2::{DATA_FRAME_BUDGET, Inflows, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, TurnLimited};
+use crate::protocol::http2::{DATA_FRAME_BUDGET, RecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, BudgetedIo};
 use cork::Cork;
 use frame_guard::FrameGuard;
 use upload_window::UploadWindow;
@@ -43,7 +43,7 @@ const STREAMS_MAX: u32 = 100;
 const UPLOAD_WINDOW: u32 = 256 << 10;
 /// Streams without a response at which a connection is closed gracefully. A client that cancels this fast keeps its other
 /// streams and reconnects. The count covers Rapid Reset (CVE-2023-44487) and MadeYouReset (CVE-2025-8671) alike.
-const UNANSWERED_GRACEFUL: u32 = 300;
+const UNANSWERED_SOFT_MAX: u32 = 300;
 /// Streams without a response at which a client that ignores the GOAWAY is disconnected.
 const UNANSWERED_MAX: u32 = 600;
 /// Stream errors in the life of a connection. Bounds the resets that h2 queues for a client that does not read. Streams
@@ -54,40 +54,40 @@ const PING_INTERVAL: Duration = Duration::from_secs(60);
 const PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a client without requests may take to say that it knows that the connection ends. Some read nothing while they are
 /// idle. What it has sent by then is answered: it is more than a round trip (RFC 9113 §6.8).
-const LEAVE: Duration = Duration::from_secs(1);
+const GOAWAY_GRACE: Duration = Duration::from_secs(1);
 
-type Io = TurnLimited<FrameGuard<Cork<Prefixed>>>;
+type Io = BudgetedIo<FrameGuard<Cork<PrefixedStream>>>;
 
 /// How a connection ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub(crate) enum Shutdown {
     /// All responses were written.
-    Gracefully,
-    Abruptly,
+    Graceful,
+    Abrupt,
 }
 
 /// Ends with the connection.
-pub(crate) struct Http2 {
+pub(crate) struct Http2Connection {
     connection: Rc<Connection>,
     state: State,
-    cork: Cork<Prefixed>,
-    inflows: Rc<Inflows>,
+    cork: Cork<PrefixedStream>,
+    inflows: Rc<RecvBodies>,
     window: UploadWindow,
     /// Once it drains: until when a client is waited for that has nothing under way.
-    leave: Option<Pin<Box<Sleep>>>,
+    drain_timer: Option<Pin<Box<Sleep>>>,
 }
 
 enum State {
-    Opening(Box<Handshake<Io, Bytes>>),
-    Open(Box<h2::server::Connection<Io, Bytes>>, Option<Pulse>),
+    Handshaking(Box<Handshake<Io, Bytes>>),
+    Open(Box<h2::server::Connection<Io, Bytes>>, Option<KeepAlive>),
 }
 
-impl Http2 {
+impl Http2Connection {
     /// Answers what comes by `io` over `connection`, within the bounds that `config` had when it began.
-    pub(crate) fn new(connection: &Rc<Connection>, io: Prefixed, config: &ProxyConfig) -> Self {
+    pub(crate) fn new(connection: &Rc<Connection>, io: PrefixedStream, config: &ProxyConfig) -> Self {
         let cork = Cork::new(io);
-        let io = FrameGuard::new(cork.clone(), Arc::clone(connection.ledger()));
-        let inflows = Rc::<Inflows>::default();
+        let io = FrameGuard::new(cork.clone(), Arc::clone(connection.io_state()));
+        let inflows = Rc::<RecvBodies>::default();
         let window = UploadWindow::new(connection);
         let handshake = Builder::new()
             .initial_window_size(UPLOAD_WINDOW)
@@ -99,28 +99,28 @@ impl Http2 {
             .max_concurrent_reset_streams(RESET_STREAMS_MAX)
             .data_frame_budget(DATA_FRAME_BUDGET)
             .max_send_buffer_size(SEND_BUFFER_BYTES)
-            .handshake(TurnLimited::new(io, &inflows));
+            .handshake(BudgetedIo::new(io, &inflows));
         Self {
             connection: Rc::clone(connection),
-            state: State::Opening(Box::new(handshake)),
+            state: State::Handshaking(Box::new(handshake)),
             cork,
             inflows,
             window,
-            leave: None,
+            drain_timer: None,
         }
     }
 
     /// Has the client begin no more requests, and ends once those under way are answered. It learns that before it takes
     /// effect, by the first of two GOAWAYs (RFC 9113 §6.8), so that no request of its own can cross it.
     pub(crate) fn drain(&mut self) {
-        self.leave = Some(Box::pin(sleep(LEAVE)));
+        self.drain_timer = Some(Box::pin(sleep(GOAWAY_GRACE)));
         if let State::Open(http, _) = &mut self.state {
             http.graceful_shutdown();
         }
     }
 
     /// Releases the state of h2, and returns the transport.
-    pub(crate) fn into_transport(self) -> Option<Prefixed> {
+    pub(crate) fn into_transport(self) -> Option<PrefixedStream> {
         drop(self.state);
         self.cork.into_inner()
     }
@@ -132,24 +132,24 @@ fn header_list_max(config: &ProxyConfig) -> u32 {
     u32::try_from(config.header_bytes_max.saturating_mul(2)).unwrap_or(u32::MAX)
 }
 
-impl Future for Http2 {
-    type Output = Ended;
+impl Future for Http2Connection {
+    type Output = Shutdown;
 
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Ended> {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Shutdown> {
         // Before h2 returns the credit of forwarded data, and after more was buffered.
         self.resize_window();
         let ended = self.poll_streams(cx);
-        self.inflows.end_turn();
+        self.inflows.end_poll();
         self.resize_window();
         // At an end that h2 has not waited for, as far as there is room.
         match self.cork.poll_send(cx) {
-            Poll::Ready(Err(_)) => Poll::Ready(Ended::Abruptly),
+            Poll::Ready(Err(_)) => Poll::Ready(Shutdown::Abrupt),
             _ => ended,
         }
     }
 }
 
-impl Http2 {
+impl Http2Connection {
     fn resize_window(&mut self) {
         if let State::Open(http, _) = &mut self.state
             && let Some(bytes) = self.window.resize(&self.inflows)
@@ -159,49 +159,49 @@ impl Http2 {
     }
 
     /// Ready when the connection has ended.
-    fn poll_streams(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+    fn poll_streams(&mut self, cx: &mut Context<'_>) -> Poll<Shutdown> {
         loop {
             match &mut self.state {
-                State::Opening(handshake) => {
+                State::Handshaking(handshake) => {
                     let Ok(mut http) = ready!(Pin::new(handshake).poll(cx)) else {
-                        return Poll::Ready(Ended::Abruptly);
+                        return Poll::Ready(Shutdown::Abrupt);
                     };
-                    if self.leave.is_some() {
+                    if self.drain_timer.is_some() {
                         http.graceful_shutdown();
                     }
-                    let pulse = http.ping_pong().map(Pulse::new);
-                    self.state = State::Open(Box::new(http), pulse);
+                    let keep_alive = http.ping_pong().map(KeepAlive::new);
+                    self.state = State::Open(Box::new(http), keep_alive);
                 }
-                State::Open(http, pulse) => match http.poll_accept(cx) {
+                State::Open(http, keep_alive) => match http.poll_accept(cx) {
                     Poll::Ready(Some(Ok((request, respond)))) => {
-                        stream::begin(&self.connection, &self.inflows, request, respond);
+                        stream::spawn(&self.connection, &self.inflows, request, respond);
                     }
                     // h2 has sent the reason, if it could.
-                    Poll::Ready(Some(Err(_))) => return Poll::Ready(Ended::Abruptly),
-                    Poll::Ready(None) => return Poll::Ready(Ended::Gracefully),
+                    Poll::Ready(Some(Err(_))) => return Poll::Ready(Shutdown::Abrupt),
+                    Poll::Ready(None) => return Poll::Ready(Shutdown::Graceful),
                     // Everything received has been read by now.
                     Poll::Pending => {
-                        let unanswered = self.connection.ledger().unanswered();
+                        let unanswered = self.connection.io_state().unanswered();
                         if unanswered > UNANSWERED_MAX {
                             http.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                             // Writes the GOAWAY if there is room.
                             let _ = http.poll_closed(cx);
-                            return Poll::Ready(Ended::Abruptly);
+                            return Poll::Ready(Shutdown::Abrupt);
                         }
-                        if unanswered > UNANSWERED_GRACEFUL {
+                        if unanswered > UNANSWERED_SOFT_MAX {
                             self.connection.signal(Signal::WindDown);
                         }
-                        if let Some(leave) = &mut self.leave
-                            && leave.as_mut().poll(cx).is_ready()
+                        if let Some(drain_timer) = &mut self.drain_timer
+                            && drain_timer.as_mut().poll(cx).is_ready()
                             && !http.has_streams()
                         {
-                            self.leave = None;
+                            self.drain_timer = None;
                             http.abrupt_shutdown(Reason::NO_ERROR);
                             continue;
                         }
-                        let pulse = pulse.as_mut();
-                        let lost = pulse.map(|pulse| pulse.poll_lost(self.connection.ledger(), cx));
-                        return lost.unwrap_or(Poll::Pending).map(|()| Ended::Abruptly);
+                        let keep_alive = keep_alive.as_mut();
+                        let lost = keep_alive.map(|keep_alive| keep_alive.poll_timeout(self.connection.io_state(), cx));
+                        return lost.unwrap_or(Poll::Pending).map(|()| Shutdown::Abrupt);
                     }
                 },
             }
@@ -210,40 +210,40 @@ impl Http2 {
 }
 
 /// Whether the client is still there: asked once it has said nothing for a while.
-struct Pulse {
+struct KeepAlive {
     pings: PingPong,
     timer: Pin<Box<Sleep>>,
-    is_asked: bool,
+    awaits_pong: bool,
     /// Reads that had moved bytes when the timer was set.
     reads: u32,
 }
 
-impl Pulse {
+impl KeepAlive {
     fn new(pings: PingPong) -> Self {
         Self {
             pings,
             timer: Box::pin(sleep(PING_INTERVAL)),
-            is_asked: false,
+            awaits_pong: false,
             reads: 0,
         }
     }
 
     /// Ready when the client does not answer.
-    fn poll_lost(&mut self, ledger: &ConnectionIo, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_timeout(&mut self, io_state: &ConnectionIo, cx: &mut Context<'_>) -> Poll<()> {
         loop {
-            if self.is_asked && self.pings.poll_pong(cx).is_ready() {
-                self.is_asked = false;
+            if self.awaits_pong && self.pings.poll_pong(cx).is_ready() {
+                self.awaits_pong = false;
                 self.timer.set(sleep(PING_INTERVAL));
             }
             ready!(self.timer.as_mut().poll(cx));
-            let has_spoken = std::mem::replace(&mut self.reads, ledger.reads()) != ledger.reads();
+            let has_read = std::mem::replace(&mut self.reads, io_state.reads()) != io_state.reads();
             // What it has yet to take stands before the question, and has a time of its own.
-            if has_spoken || ledger.is_blocked() {
+            if has_read || io_state.is_blocked() {
                 self.timer.set(sleep(PING_INTERVAL));
-            } else if self.is_asked {
+            } else if self.awaits_pong {
                 return Poll::Ready(());
             } else {
-                self.is_asked = self.pings.send_ping(Ping::opaque()).is_ok();
+                self.awaits_pong = self.pings.send_ping(Ping::opaque()).is_ok();
                 self.timer.set(sleep(PING_TIMEOUT));
             }
         }
@@ -263,12 +263,12 @@ mod tests {
         let (near, far) = tokio::io::duplex(1 << 16);
         let (server, client) = tokio::join!(h2::server::handshake(near), h2::client::handshake(far));
         let (mut server, (_requests, client)) = (server.unwrap(), client.unwrap());
-        let mut pulse = Pulse::new(server.ping_pong().unwrap());
-        let ledger = ConnectionIo::default();
+        let mut keep_alive = KeepAlive::new(server.ping_pong().unwrap());
+        let io_state = ConnectionIo::default();
         let mut within = async |span| {
             let lost = poll_fn(|cx| {
                 assert!(server.poll_accept(cx).is_pending());
-                pulse.poll_lost(&ledger, cx)
+                keep_alive.poll_timeout(&io_state, cx)
             });
             timeout(span, lost).await.is_ok()
         };
@@ -278,9 +278,9 @@ mod tests {
             _ = &mut client => panic!("the connection ended"),
         }
         // It answers no more. What it has to take first is given time.
-        ledger.block(1);
+        io_state.set_blocked(1);
         assert!(!within(10 * PING_INTERVAL).await);
-        ledger.count_write(1);
+        io_state.count_write(1);
         assert!(within(2 * PING_INTERVAL + PING_TIMEOUT).await);
     }
 }

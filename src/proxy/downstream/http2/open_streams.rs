@@ -2,7 +2,7 @@
 
 /// Most of them that are remembered: more than may be open at once, since streams that Weir has reset stay as long as
 /// their client does not end them.
-const REMEMBERED_MAX: usize = 512;
+const TRACKED_MAX: usize = 512;
 
 /// The client's half of its streams (RFC 9113 §5.1). Pure.
 #[derive(Debug, Default)]
@@ -10,34 +10,34 @@ pub(crate) struct ClientStreams {
     /// Streams that have begun and that the client has neither ended nor reset, in rising order.
     open: Vec<u32>,
     /// The last stream that has begun.
-    last: u32,
+    last_id: u32,
     /// Nothing is known of streams up to this one.
-    forgotten: u32,
+    untracked_max: u32,
 }
 
 /// A frame for a stream that its sender has ended (RFC 9113 §5.1, STREAM_CLOSED).
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct IsEnded;
+pub(crate) struct ClosedStream;
 
 impl ClientStreams {
     /// The last stream that has begun; 0 before any has.
-    pub(crate) fn last(&self) -> u32 {
-        self.last
+    pub(crate) fn last_id(&self) -> u32 {
+        self.last_id
     }
 
     /// HEADERS: the beginning of a request, or its trailers.
-    pub(crate) fn headers(&mut self, stream: u32, ends: bool) -> Result<(), IsEnded> {
-        if stream <= self.last {
-            return self.data(stream, ends);
+    pub(crate) fn on_headers(&mut self, stream: u32, ends: bool) -> Result<(), ClosedStream> {
+        if stream <= self.last_id {
+            return self.on_data(stream, ends);
         }
-        if stream > self.last.saturating_add(2) {
+        if stream > self.last_id.saturating_add(2) {
             // What is passed over is closed, too, but by another error (RFC 9113 §5.1.1).
-            self.forgotten = stream - 2;
+            self.untracked_max = stream - 2;
         }
-        self.last = stream;
+        self.last_id = stream;
         if !ends {
-            if self.open.len() >= REMEMBERED_MAX {
-                self.forgotten = self.open.remove(0);
+            if self.open.len() >= TRACKED_MAX {
+                self.untracked_max = self.open.remove(0);
             }
             self.open.push(stream);
         }
@@ -45,20 +45,20 @@ impl ClientStreams {
     }
 
     /// DATA. What was never begun is left to who knows of it.
-    pub(crate) fn data(&mut self, stream: u32, ends: bool) -> Result<(), IsEnded> {
+    pub(crate) fn on_data(&mut self, stream: u32, ends: bool) -> Result<(), ClosedStream> {
         match self.open.binary_search(&stream) {
-            Ok(place) if ends => drop(self.open.remove(place)),
+            Ok(index) if ends => drop(self.open.remove(index)),
             Ok(_) => {}
-            Err(_) if stream > self.last || stream <= self.forgotten => {}
-            Err(_) => return Err(IsEnded),
+            Err(_) if stream > self.last_id || stream <= self.untracked_max => {}
+            Err(_) => return Err(ClosedStream),
         }
         Ok(())
     }
 
     /// RST_STREAM.
-    pub(crate) fn reset(&mut self, stream: u32) {
-        if let Ok(place) = self.open.binary_search(&stream) {
-            self.open.remove(place);
+    pub(crate) fn on_reset(&mut self, stream: u32) {
+        if let Ok(index) = self.open.binary_search(&stream) {
+            self.open.remove(index);
         }
     }
 }
@@ -70,37 +70,37 @@ mod tests {
     #[test]
     fn what_follows_the_end_of_a_stream_is_found_and_nothing_else() {
         let mut streams = ClientStreams::default();
-        assert_eq!(streams.data(1, false), Ok(()));
-        assert_eq!(streams.headers(1, true), Ok(()));
-        assert_eq!(streams.data(1, false), Err(IsEnded));
-        assert_eq!(streams.headers(1, true), Err(IsEnded));
+        assert_eq!(streams.on_data(1, false), Ok(()));
+        assert_eq!(streams.on_headers(1, true), Ok(()));
+        assert_eq!(streams.on_data(1, false), Err(ClosedStream));
+        assert_eq!(streams.on_headers(1, true), Err(ClosedStream));
         for (stream, trailers) in [(3, false), (5, true)] {
-            assert_eq!(streams.headers(stream, false), Ok(()));
-            assert_eq!(streams.data(stream, false), Ok(()));
+            assert_eq!(streams.on_headers(stream, false), Ok(()));
+            assert_eq!(streams.on_data(stream, false), Ok(()));
             if trailers {
-                assert_eq!(streams.headers(stream, true), Ok(()));
+                assert_eq!(streams.on_headers(stream, true), Ok(()));
             } else {
-                assert_eq!(streams.data(stream, true), Ok(()));
+                assert_eq!(streams.on_data(stream, true), Ok(()));
             }
-            assert_eq!(streams.data(stream, true), Err(IsEnded));
+            assert_eq!(streams.on_data(stream, true), Err(ClosedStream));
         }
-        assert_eq!(streams.headers(9, false), Ok(()));
-        streams.reset(9);
-        assert_eq!(streams.data(9, false), Err(IsEnded));
+        assert_eq!(streams.on_headers(9, false), Ok(()));
+        streams.on_reset(9);
+        assert_eq!(streams.on_data(9, false), Err(ClosedStream));
         // One that was passed over is left to who has the error for it.
-        assert_eq!(streams.headers(7, true), Ok(()));
-        assert_eq!(streams.last(), 9);
+        assert_eq!(streams.on_headers(7, true), Ok(()));
+        assert_eq!(streams.last_id(), 9);
     }
 
     #[test]
     fn streams_that_are_never_ended_are_forgotten_and_then_not_judged() {
         let mut streams = ClientStreams::default();
         for index in 0..10_000 {
-            assert_eq!(streams.headers(2 * index + 1, false), Ok(()));
+            assert_eq!(streams.on_headers(2 * index + 1, false), Ok(()));
         }
-        assert_eq!(streams.open.len(), REMEMBERED_MAX);
-        assert_eq!(streams.data(1, true), Ok(()));
-        assert_eq!(streams.data(19_999, true), Ok(()));
-        assert_eq!(streams.data(19_999, true), Err(IsEnded));
+        assert_eq!(streams.open.len(), TRACKED_MAX);
+        assert_eq!(streams.on_data(1, true), Ok(()));
+        assert_eq!(streams.on_data(19_999, true), Ok(()));
+        assert_eq!(streams.on_data(19_999, true), Err(ClosedStream));
     }
 }

@@ -28,10 +28,10 @@ pub(crate) struct SendTimeout<'c> {
 struct Interval {
     timer: Pin<Box<Sleep>>,
     /// The time that was left when the stream became unblocked; `None` while it is blocked.
-    paused: Option<Duration>,
+    remaining: Option<Duration>,
     /// Bytes that the client must take in this interval, and those that it had taken before.
     bytes_min: u64,
-    taken_before: u64,
+    acked_before: u64,
 }
 
 impl<'c> SendTimeout<'c> {
@@ -50,25 +50,25 @@ impl Interval {
         let config = &plan.shared.config().proxy;
         Self {
             timer: Box::pin(sleep(config.send_timeout)),
-            paused: None,
+            remaining: None,
             bytes_min: bytes_at_rate(config.send_rate_min, config.send_timeout),
-            taken_before: connection.ledger().taken(),
+            acked_before: connection.io_state().acked(),
         }
     }
 }
 
 impl SendTimer for &mut SendTimeout<'_> {
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let (connection, ledger) = (self.connection, self.connection.ledger());
+        let (connection, io_state) = (self.connection, self.connection.io_state());
         loop {
             let interval = self.interval.get_or_insert_with(|| Interval::start(connection));
-            if let Some(left) = interval.paused.take() {
+            if let Some(left) = interval.remaining.take() {
                 interval.timer.as_mut().reset(Instant::now() + left);
             }
             ready!(interval.timer.as_mut().poll(cx));
-            let taken = ledger.taken().wrapping_sub(interval.taken_before);
+            let acked = io_state.acked().wrapping_sub(interval.acked_before);
             // A full socket blocks all streams, and the heartbeat times that.
-            if taken < interval.bytes_min && !ledger.is_blocked() {
+            if acked < interval.bytes_min && !io_state.is_blocked() {
                 self.has_expired = true;
                 return Poll::Ready(());
             }
@@ -76,11 +76,11 @@ impl SendTimer for &mut SendTimeout<'_> {
         }
     }
 
-    fn sent(&mut self, bytes: usize) {
+    fn record_sent(&mut self, bytes: usize) {
         let frames = u32::try_from(bytes.div_ceil(FRAME_BYTES)).unwrap_or(u32::MAX);
-        self.connection.ledger().count_data_frames(frames);
-        if let Some(Interval { timer, paused, .. }) = &mut self.interval {
-            paused.get_or_insert_with(|| timer.deadline().saturating_duration_since(Instant::now()));
+        self.connection.io_state().count_data_frames(frames);
+        if let Some(Interval { timer, remaining, .. }) = &mut self.interval {
+            remaining.get_or_insert_with(|| timer.deadline().saturating_duration_since(Instant::now()));
         }
     }
 }

@@ -15,22 +15,22 @@ use hyper::body::{Body as _, Frame};
 
 use super::send_timeout::SendTimeout;
 use crate::connection::{Connection, Signal};
-use crate::exchange::Served;
+use crate::exchange::ServeResult;
 use crate::exchange::response::body::{ResponseBody, ResponseError};
-use crate::protocol::body::{Inbound, StreamBody};
-use crate::protocol::headers::expect::waits_for_leave;
+use crate::protocol::body::{InboundBody, Http2Body};
+use crate::protocol::headers::expect::has_expect_continue;
 use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 use crate::protocol::http1::target;
-use crate::protocol::http2::{Inflows, Outflow, Reply, SendTimer, reset_reason};
+use crate::protocol::http2::{RecvBodies, BodySender, Responder, SendTimer, reset_reason};
 use crate::runtime::deferred::Boxed;
 
 /// The longest error response that is buffered because it may make the client stop its upload.
 const BUFFERED_ERROR_BYTES_MAX: u64 = 64 << 10;
 
 /// Starts a task that answers `request`. Its body is registered with `inflows`.
-pub(crate) fn begin(
+pub(crate) fn spawn(
     connection: &Rc<Connection>,
-    inflows: &Rc<Inflows>,
+    inflows: &Rc<RecvBodies>,
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
 ) {
@@ -41,17 +41,17 @@ pub(crate) fn begin(
     {
         return;
     }
-    let reply = Arc::new(Reply::new(respond));
+    let reply = Arc::new(Responder::new(respond));
     let (mut head, frames) = request.into_parts();
     // For HTTP/1, the request reader does this.
     target::encode(&mut head.uri);
     let length = head.headers.get(header::CONTENT_LENGTH);
     let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-    let is_awaited = waits_for_leave(&head.headers);
+    let expects_100 = has_expect_continue(&head.headers);
     let has_upload = !frames.is_end_stream();
-    let frames = has_upload.then(|| inflows.receive(frames, length));
-    let body = StreamBody::new(frames, &reply, is_awaited);
-    let request = Request::from_parts(head, Inbound::Stream(body));
+    let frames = has_upload.then(|| inflows.register(frames, length));
+    let body = Http2Body::new(frames, &reply, expects_100);
+    let request = Request::from_parts(head, InboundBody::Http2(body));
     // Boxed, because tokio moves the future of a task several times. Allocating first avoids another copy.
     let serving = Box::into_pin(Box::write(
         Box::new_uninit(),
@@ -59,17 +59,17 @@ pub(crate) fn begin(
     ));
     let connection = Rc::clone(connection);
     tokio::task::spawn_local(async move {
-        if let Err(error) = answer(&connection, serving, &reply, has_upload).await {
+        if let Err(error) = serve_stream(&connection, serving, &reply, has_upload).await {
             weir_telemetry::log::debug!(target: "weir::proxy::connection", %error, "response aborted");
         }
     });
 }
 
 /// Sends the result of `serving`, which is dropped if the client resets the stream first.
-async fn answer(
+async fn serve_stream(
     connection: &Connection,
-    mut serving: Boxed<'static, Served>,
-    reply: &Reply,
+    mut serving: Boxed<'static, ServeResult>,
+    reply: &Responder,
     has_upload: bool,
 ) -> Result<(), h2::Error> {
     let sending = poll_fn(|cx| {
@@ -95,31 +95,31 @@ async fn answer(
 async fn respond(
     connection: &Connection,
     response: Response<ResponseBody>,
-    reply: &Reply,
+    reply: &Responder,
     has_upload: bool,
 ) -> Result<(), h2::Error> {
     let (mut head, body) = response.into_parts();
     // RFC 9113 §8.2.2 forbids connection-specific headers.
     remove_hop_by_hop(&mut head.headers);
-    let is_whole = body.is_end_stream();
+    let is_empty = body.is_end_stream();
     let mut body = pin!(body);
     let mut ready = VecDeque::new();
     // After an error status, curl ends its upload short of the declared length. h2 then resets the stream (RFC 9113 §8.1.1),
     // which discards the rest of the response.
     let has_failed = head.status.is_client_error() || head.status.is_server_error();
-    if has_upload && has_failed && !is_whole {
-        let Some(gathered) = gather(body.as_mut(), reply).await else {
+    if has_upload && has_failed && !is_empty {
+        let Some(frames) = buffer_body(body.as_mut(), reply).await else {
             return Ok(());
         };
-        ready = gathered;
+        ready = frames;
     }
-    let stream = reply.respond(Response::from_parts(head, ()), is_whole)?;
-    connection.ledger().count_answered();
-    if is_whole {
+    let stream = reply.respond(Response::from_parts(head, ()), is_empty)?;
+    connection.io_state().count_answered();
+    if is_empty {
         return Ok(());
     }
     let mut timeout = SendTimeout::new(connection);
-    let sent = send(Outflow::new(stream, &mut timeout), ready, body).await;
+    let sent = send(BodySender::new(stream, &mut timeout), ready, body).await;
     if timeout.has_expired && connection.in_flight() == 1 {
         // The client reads nothing at all, so its connection is not kept for another `keep_alive_timeout`.
         connection.signal(Signal::Drain);
@@ -127,10 +127,10 @@ async fn respond(
     sent
 }
 
-type Sent = Result<Frame<Bytes>, ResponseError>;
+type FrameResult = Result<Frame<Bytes>, ResponseError>;
 
 /// Returns all frames of a short `body`, and none of a long one. Returns `None` if the client resets the stream.
-async fn gather(mut body: Pin<&mut ResponseBody>, reply: &Reply) -> Option<VecDeque<Sent>> {
+async fn buffer_body(mut body: Pin<&mut ResponseBody>, reply: &Responder) -> Option<VecDeque<FrameResult>> {
     let mut frames = VecDeque::new();
     let is_short = body
         .size_hint()
@@ -153,8 +153,8 @@ async fn gather(mut body: Pin<&mut ResponseBody>, reply: &Reply) -> Option<VecDe
 
 /// Sends the `ready` frames and then the rest of `body`.
 async fn send(
-    mut outflow: Outflow<impl SendTimer>,
-    mut ready: VecDeque<Sent>,
+    mut outflow: BodySender<impl SendTimer>,
+    mut ready: VecDeque<FrameResult>,
     body: Pin<&mut ResponseBody>,
 ) -> Result<(), h2::Error> {
     while let Some(frame) = ready.pop_front() {

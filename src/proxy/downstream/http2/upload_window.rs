@@ -3,16 +3,16 @@
 use std::rc::Rc;
 
 use crate::connection::Connection;
-use crate::protocol::http2::Inflows;
+use crate::protocol::http2::RecvBodies;
 use crate::runtime::memory_budget::Pressure;
 
 /// Window beyond the data that already waits for upstreams, so stalled uploads do not block the others. It lets four
 /// streams run at full speed.
 const HEADROOM_BYTES: u32 = 1 << 20;
 /// The largest window, so that a few connections cannot take the node's whole allowance. 32 stalled uploads fill it.
-const MAXIMUM_BYTES: u32 = 8 << 20;
+const WINDOW_BYTES_MAX: u32 = 8 << 20;
 /// The window when memory is short: the initial one of the protocol (RFC 9113 §6.9.2).
-const MINIMUM_BYTES: u32 = 65_535;
+const WINDOW_BYTES_MIN: u32 = 65_535;
 
 /// The window of one connection, and its share of the node's buffered uploads.
 pub(crate) struct UploadWindow {
@@ -27,7 +27,7 @@ impl UploadWindow {
     pub(crate) fn new(connection: &Rc<Connection>) -> Self {
         let mut window = Self {
             connection: Rc::clone(connection),
-            active_bytes: MINIMUM_BYTES,
+            active_bytes: WINDOW_BYTES_MIN,
             waiting_bytes: 0,
         };
         window.resize_active(0);
@@ -39,13 +39,13 @@ impl UploadWindow {
     }
 
     /// Adapts the window to the buffered bodies of `inflows`. Returns the new size if it changed.
-    pub(crate) fn resize(&mut self, inflows: &Inflows) -> Option<u32> {
+    pub(crate) fn resize(&mut self, inflows: &RecvBodies) -> Option<u32> {
         let (before, buffered, waiting) = (self.bytes(), inflows.queued_bytes(), inflows.waiting_bytes());
         self.connection.set_upload_bytes(buffered);
         self.connection.set_waiting_bytes(waiting);
         self.resize_active(buffered - waiting);
         // Stream windows bound this to a few dozen MiB.
-        let waiting = u32::try_from(waiting).unwrap_or(MAXIMUM_BYTES);
+        let waiting = u32::try_from(waiting).unwrap_or(WINDOW_BYTES_MAX);
         if waiting <= self.waiting_bytes || self.connection.worker().memory().has_waiting_allowance() {
             self.waiting_bytes = waiting;
         }
@@ -54,13 +54,13 @@ impl UploadWindow {
     }
 
     fn resize_active(&mut self, buffered: usize) {
-        let buffered = u32::try_from(buffered).unwrap_or(u32::MAX).min(MAXIMUM_BYTES);
+        let buffered = u32::try_from(buffered).unwrap_or(u32::MAX).min(WINDOW_BYTES_MAX);
         let memory = self.connection.worker().memory();
-        let shrunk = self.active_bytes.min(buffered + MINIMUM_BYTES);
+        let shrunk = self.active_bytes.min(buffered + WINDOW_BYTES_MIN);
         self.active_bytes = if memory.pressure() > Pressure::Normal {
             shrunk
         } else if memory.has_upload_allowance() {
-            MAXIMUM_BYTES.min(buffered + HEADROOM_BYTES)
+            WINDOW_BYTES_MAX.min(buffered + HEADROOM_BYTES)
         } else {
             // Stalled uploads of other connections must not slow this one down while memory is available.
             shrunk.max(HEADROOM_BYTES)

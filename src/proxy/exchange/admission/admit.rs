@@ -3,91 +3,91 @@
 use std::ops::ControlFlow;
 
 use http::HeaderMap;
-use weir_node::{Attempt, Pending};
+use weir_node::{AttemptResult, PendingDecision};
 use weir_telemetry::clock::wall_clock;
 
 use super::quota;
-use super::state::{Bill, wait};
-use super::target::Target;
-use crate::exchange::auth::consumer::Identified;
+use super::state::{RateLimitState, wait};
+use super::target::ForwardTarget;
+use crate::exchange::auth::consumer::Authenticated;
 use crate::exchange::debug_events;
-use crate::exchange::report::Report;
-use crate::exchange::response::reply::OwnReply;
-use crate::local_reply::Refusal;
-use crate::rate_limit::charge::{Charges, Subject};
+use crate::exchange::report::RequestReport;
+use crate::exchange::response::reply::LocalReply;
+use crate::local_reply::Rejection;
+use crate::rate_limit::charge::{Charges, RequestAttrs};
 use crate::route::policy::authentication;
-use crate::route::{Destination, OwnAnswer, Step, host_name};
+use crate::route::{Destination, DirectResponse, RouteOutcome, normalize_host};
 use crate::runtime::deferred::{Deferred, done, later};
 
 /// The target of a request, or the reply that Weir sends instead.
-pub(crate) type Admission<'r, 'c> = Deferred<'r, Result<Target<'c>, OwnReply>>;
+pub(crate) type AdmissionFuture<'r, 'c> = Deferred<'r, Result<ForwardTarget<'c>, LocalReply>>;
 
 /// A request whose decision may take time.
-struct Undecided<'c> {
+struct PendingAdmission<'c> {
     charges: Charges,
-    step: Step<'c>,
+    step: RouteOutcome<'c>,
     /// `None` if rule options determine the charges, so that there has been no attempt yet.
-    pending: Option<Pending>,
+    pending: Option<PendingDecision>,
 }
 
 /// Charges a request for `destination` to its limits. It fails if a limit denies the request, or its route has a fixed response.
 pub(crate) fn admit<'r, 'c>(
-    identified: Identified<'r, 'c>,
+    authed: Authenticated<'r, 'c>,
     destination: &'c Destination,
-    bill: &'r mut Bill<'c>,
-) -> Admission<'r, 'c> {
-    let received = identified.routed.received;
-    let admitted = match attempt(&identified, destination, bill) {
+    limits: &'r mut RateLimitState<'c>,
+) -> AdmissionFuture<'r, 'c> {
+    let context = authed.routed.context;
+    let admitted = match try_admit(&authed, destination, limits) {
         Ok(ControlFlow::Continue(undecided)) => {
             return later(async move {
-                let admitted = finish(&identified, destination, undecided, bill).await;
-                debug_events::limited(received, bill);
+                let admitted = finish(&authed, destination, undecided, limits).await;
+                debug_events::limit_decision(context, limits);
                 admitted
             });
         }
-        Ok(ControlFlow::Break(step)) => target(&identified, step),
+        Ok(ControlFlow::Break(step)) => target(&authed, step),
         Err(reply) => Err(reply),
     };
-    debug_events::limited(received, bill);
+    debug_events::limit_decision(context, limits);
     done(admitted)
 }
 
 /// Admits the request if that needs no wait.
-fn attempt<'c>(
-    identified: &Identified<'_, 'c>,
+fn try_admit<'c>(
+    authed: &Authenticated<'_, 'c>,
     destination: &'c Destination,
-    bill: &mut Bill<'c>,
-) -> Result<ControlFlow<Step<'c>, Undecided<'c>>, OwnReply> {
-    let (routed, plan) = (&identified.routed, &destination.plan);
+    limits: &mut RateLimitState<'c>,
+) -> Result<ControlFlow<RouteOutcome<'c>, PendingAdmission<'c>>, LocalReply> {
+    let (routed, plan) = (&authed.routed, &destination.charge_plan);
     if plan.is_empty() {
-        return Ok(ControlFlow::Break(routed.step(destination)?));
+        return Ok(ControlFlow::Break(routed.action(destination)?));
     }
-    let (received, shared) = (routed.received, routed.received.shared());
-    let host = host_name(routed.host);
-    let subject = subject(identified, destination, &host);
-    let charges = bill.charges(received, plan, &subject)?;
+    let (context, shared) = (routed.context, routed.context.shared());
+    let host = normalize_host(routed.host);
+    let subject = subject(authed, destination, &host);
+    let charges = limits.charges(context, plan, &subject)?;
     if let Some(rules) = plan.quota_rules() {
-        let body = quota::report(identified, &subject, rules);
-        return Err(OwnReply::Route(Box::new(OwnAnswer::private_json(body))));
+        let body = quota::usage_json(authed, &subject, rules);
+        return Err(LocalReply::Route(Box::new(DirectResponse::private_json(body))));
     }
     if charges.is_empty() {
-        return Ok(ControlFlow::Break(routed.step(destination)?));
+        return Ok(ControlFlow::Break(routed.action(destination)?));
     }
     let now = wall_clock();
     shared.limiter().prefetch(&charges, now);
     // Computed while the counters load. A request that cannot be forwarded is not counted.
-    let step = routed.step(destination)?;
+    let step = routed.action(destination)?;
     let mut pending = None;
-    if plan.decides_plainly() {
+    if plan.is_simple() {
         match shared.decider().attempt(&charges, now) {
-            Attempt::Decided(decision) => {
-                bill.decided(received, decision, &charges, plan, &subject)?;
+            AttemptResult::Decided(decision) => {
+                limits.record_decision(context, decision, &charges, plan, &subject)?;
                 return Ok(ControlFlow::Break(step));
             }
-            Attempt::Pending(attempted) => pending = Some(attempted),
+            AttemptResult::Pending(attempted) => pending = Some(attempted),
         }
     }
-    Ok(ControlFlow::Continue(Undecided {
+    Ok(ControlFlow::Continue(PendingAdmission {
         charges,
         step,
         pending,
@@ -95,73 +95,73 @@ fn attempt<'c>(
 }
 
 async fn finish<'c>(
-    identified: &Identified<'_, 'c>,
+    authed: &Authenticated<'_, 'c>,
     destination: &'c Destination,
-    undecided: Undecided<'c>,
-    bill: &mut Bill<'c>,
-) -> Result<Target<'c>, OwnReply> {
-    let (routed, plan, charges) = (&identified.routed, &destination.plan, &undecided.charges);
-    let (received, request) = (routed.received, routed.request);
+    undecided: PendingAdmission<'c>,
+    limits: &mut RateLimitState<'c>,
+) -> Result<ForwardTarget<'c>, LocalReply> {
+    let (routed, plan, charges) = (&authed.routed, &destination.charge_plan, &undecided.charges);
+    let (context, request) = (routed.context, routed.request);
     let decision = match undecided.pending {
-        Some(pending) => wait(received, charges, pending, &mut bill.slots).await,
-        None => bill.decide_by_options(received, charges, plan, request).await,
+        Some(pending) => wait(context, charges, pending, &mut limits.slots).await,
+        None => limits.decide_with_options(context, charges, plan, request).await,
     };
-    let host = host_name(routed.host);
-    let subject = subject(identified, destination, &host);
-    bill.decided(received, decision, charges, plan, &subject)?;
-    target(identified, undecided.step)
+    let host = normalize_host(routed.host);
+    let subject = subject(authed, destination, &host);
+    limits.record_decision(context, decision, charges, plan, &subject)?;
+    target(authed, undecided.step)
 }
 
 /// Returns the request attributes that rules use.
 fn subject<'a>(
-    identified: &'a Identified<'_, '_>,
+    authed: &'a Authenticated<'_, '_>,
     destination: &'a Destination,
     host: &'a str,
-) -> Subject<'a> {
-    Subject {
-        caller: identified.caller.clone(),
-        model: identified.model,
-        ..identified.routed.subject(destination, host)
+) -> RequestAttrs<'a> {
+    RequestAttrs {
+        caller: authed.caller.clone(),
+        model: authed.model,
+        ..authed.routed.subject(destination, host)
     }
 }
 
 /// Returns the target of an admitted request, or the response of its route.
-fn target<'c>(identified: &Identified<'_, 'c>, step: Step<'c>) -> Result<Target<'c>, OwnReply> {
-    if identified.routed.received.is_forward_auth && matches!(step, Step::Forward(..)) {
+fn target<'c>(authed: &Authenticated<'_, 'c>, step: RouteOutcome<'c>) -> Result<ForwardTarget<'c>, LocalReply> {
+    if authed.routed.context.is_forward_auth && matches!(step, RouteOutcome::Forward(..)) {
         // The proxy can copy these to its request.
         let mut headers = HeaderMap::new();
-        authentication::announce(identified.caller.as_ref(), &mut headers);
-        return Err(OwnReply::Route(Box::new(OwnAnswer::fields(headers))));
+        authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);
+        return Err(LocalReply::Route(Box::new(DirectResponse::headers(headers))));
     }
     match step {
-        Step::Forward(forwarding, path) => Ok(Target {
-            route: identified.routed.route,
+        RouteOutcome::Forward(forwarding, path) => Ok(ForwardTarget {
+            route: authed.routed.route,
             forwarding,
             path,
-            prefix: forwarding.forwarded_prefix(identified.routed.matched, identified.routed.path.normal()),
-            caller: identified.caller.clone(),
+            prefix: forwarding.forwarded_prefix(authed.routed.path_match, authed.routed.path.normal()),
+            caller: authed.caller.clone(),
             body: None,
         }),
-        Step::Answer(own) => Err(OwnReply::Route(own)),
-        Step::Refuse(status) => Err(Refusal::NoUpstream(status).into()),
+        RouteOutcome::Respond(reply) => Err(LocalReply::Route(reply)),
+        RouteOutcome::Reject(status) => Err(Rejection::NoUpstream(status).into()),
     }
 }
 
 /// Admits an authenticated request for `destination`.
 #[inline]
 pub(crate) fn dispatch<'r, 'c>(
-    identified: Identified<'r, 'c>,
+    authed: Authenticated<'r, 'c>,
     destination: &'c Destination,
-    report: &'r mut Report<'c>,
-) -> Admission<'r, 'c> {
-    report.bound_for(destination);
-    if destination.plan.identity_headers().is_empty() {
-        return admit(identified, destination, &mut report.bill);
+    report: &'r mut RequestReport<'c>,
+) -> AdmissionFuture<'r, 'c> {
+    report.set_destination(destination);
+    if destination.charge_plan.identity_headers().is_empty() {
+        return admit(authed, destination, &mut report.limits);
     }
     later(async move {
-        let request = identified.with_identity_headers(destination);
-        let mut identified = identified;
-        identified.routed.request = &request;
-        admit(identified, destination, &mut report.bill).await
+        let request = authed.with_identity_headers(destination);
+        let mut authed = authed;
+        authed.routed.request = &request;
+        admit(authed, destination, &mut report.limits).await
     })
 }

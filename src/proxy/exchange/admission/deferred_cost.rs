@@ -1,6 +1,6 @@
 //! Costs under `hits.hold: false`: a request passes while its limit has room, and is counted only after its response.
 
-use weir_core::decide::{Adjustment, Charge, Decision, Due, Outcome, WindowState};
+use weir_core::decide::{Adjustment, Charge, Decision, SyncAction, Outcome, WindowState};
 use weir_telemetry::clock::wall_clock;
 
 use crate::rate_limit::charge::Charges;
@@ -8,28 +8,28 @@ use crate::state::shared::ProxyShared;
 
 /// The charges of a request that hold nothing.
 #[derive(Default)]
-pub(crate) struct Unheld {
+pub(crate) struct DeferredCharges {
     pub(crate) charges: Charges,
     /// The windows of those under enforced rules.
     windows: Vec<WindowState>,
 }
 
-impl Unheld {
+impl DeferredCharges {
     /// Moves out of `charges` those that hold nothing and have room. The others take the ordinary decision, which also
     /// handles denials, queues and bans.
     #[inline]
     pub(crate) fn take_from(shared: &ProxyShared, charges: [&mut Charges; 2]) -> Option<Box<Self>> {
-        if shared.unheld.is_empty() {
+        if shared.deferred_rules.is_empty() {
             return None;
         }
-        let mut unheld = Box::<Self>::default();
+        let mut deferred = Box::<Self>::default();
         for charges in charges {
-            charges.retain(|charge| !(shared.unheld.contains(&charge.rule) && unheld.add(shared, *charge)));
+            charges.retain(|charge| !(shared.deferred_rules.contains(&charge.rule) && deferred.try_defer(shared, *charge)));
         }
-        (!unheld.charges.is_empty()).then_some(unheld)
+        (!deferred.charges.is_empty()).then_some(deferred)
     }
 
-    fn add(&mut self, shared: &ProxyShared, charge: Charge) -> bool {
+    fn try_defer(&mut self, shared: &ProxyShared, charge: Charge) -> bool {
         let decision = shared.limiter().peek(&[charge], wall_clock());
         // An older node can add a rate or a concurrency limit at runtime.
         if decision.outcome != Outcome::Admitted || !decision.windows.iter().all(WindowState::is_window) {
@@ -54,13 +54,13 @@ impl Unheld {
     }
 
     /// Counts the `cost` of each charge regardless of its limit, and updates the `windows` of the decision.
-    pub(crate) fn count(
+    pub(crate) fn settle(
         &self,
         shared: &ProxyShared,
         windows: &mut [WindowState],
         cost: impl Fn(&Charge) -> u64,
-    ) -> Due {
-        let (limiter, now, mut due) = (shared.limiter(), wall_clock(), Due::No);
+    ) -> SyncAction {
+        let (limiter, now, mut action) = (shared.limiter(), wall_clock(), SyncAction::No);
         for (charge, cost) in self
             .charges
             .iter()
@@ -81,14 +81,14 @@ impl Unheld {
             let mut reservation = limiter.reserve_counted(&[charge], &decision, now);
             limiter
                 .clients()
-                .meter(&charge, &decision, Some(&mut reservation), now);
-            due = due
+                .record_usage(&charge, &decision, Some(&mut reservation), now);
+            action = action
                 .max(held.due)
                 .max(limiter.settle(reservation, &mut [], |_, _| cost));
             for state in windows.iter_mut().filter(|state| state.rule == charge.rule) {
                 state.remaining = state.remaining.saturating_sub(cost);
             }
         }
-        due
+        action
     }
 }

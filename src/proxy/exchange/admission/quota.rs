@@ -8,31 +8,31 @@ use weir_core::clients::family_name;
 use weir_core::decide::Charge;
 use weir_telemetry::clock::wall_clock;
 
-use crate::exchange::auth::consumer::Identified;
-use crate::rate_limit::charge::{Subject, quota};
+use crate::exchange::auth::consumer::Authenticated;
+use crate::rate_limit::charge::{RequestAttrs, quota};
 use crate::route::{RouteState, meets_conditions};
 
 /// Returns the usage of `rules` as JSON. `subject` is the request as the quota route sees it.
 #[cold]
-pub(crate) fn report(identified: &Identified<'_, '_>, subject: &Subject<'_>, rules: &[QuotaRule]) -> Vec<u8> {
-    let charges = rules.iter().filter_map(|rule| charge(identified, subject, rule));
+pub(crate) fn usage_json(authed: &Authenticated<'_, '_>, subject: &RequestAttrs<'_>, rules: &[QuotaRule]) -> Vec<u8> {
+    let charges = rules.iter().filter_map(|rule| find_charge(authed, subject, rule));
     quota::to_json(
         charges,
-        identified.routed.received.shared().limiter(),
+        authed.routed.context.shared().limiter(),
         wall_clock(),
     )
 }
 
 /// Returns the counter of `rule` on the first of its routes that the caller can use.
-fn charge(identified: &Identified<'_, '_>, subject: &Subject<'_>, rule: &QuotaRule) -> Option<Charge> {
-    let shared = identified.routed.received.shared();
-    let admit = |route: usize| admitted(identified, subject, route);
+fn find_charge(authed: &Authenticated<'_, '_>, subject: &RequestAttrs<'_>, rule: &QuotaRule) -> Option<Charge> {
+    let shared = authed.routed.context.shared();
+    let admit = |route: usize| authorize_route(authed, subject, route);
     if rule.needs_all_routes && !rule.routes.iter().all(|(route, _)| admit(*route).is_some()) {
         return None;
     }
     for &(index, upstream) in &rule.routes {
         let matches = &shared.config().routes.get(index)?.matches;
-        let is_matched = !rule.has_chosen_key
+        let is_matched = !rule.has_client_chosen_key
             || matches
                 .iter()
                 .any(|one| meets_conditions(one, subject.headers, subject.query));
@@ -41,23 +41,23 @@ fn charge(identified: &Identified<'_, '_>, subject: &Subject<'_>, rule: &QuotaRu
         };
         let mut upstreams = route.destinations().filter(|to| to.upstream().is_some());
         let destination = upstreams.nth(upstream).unwrap_or(&route.destination);
-        let headers = if destination.plan.identity_headers().is_empty() {
+        let headers = if destination.charge_plan.identity_headers().is_empty() {
             Cow::Borrowed(subject.headers)
         } else {
             Cow::Owned(destination.with_identity_headers(
                 subject.headers,
-                identified.routed.request.uri(),
+                authed.routed.request.uri(),
                 caller.as_ref(),
             ))
         };
-        let there = Subject {
+        let route_subject = RequestAttrs {
             caller,
             headers: &headers,
             // No `path:` selector matches this.
             path: "",
             ..*subject
         };
-        let Some(charges) = destination.plan.quota_charges(&there, shared.hasher()) else {
+        let Some(charges) = destination.charge_plan.quota_charges(&route_subject, shared.hasher()) else {
             continue;
         };
         let mut charged = charges
@@ -73,18 +73,18 @@ fn charge(identified: &Identified<'_, '_>, subject: &Subject<'_>, rule: &QuotaRu
 }
 
 /// Returns the route at `index` and the caller as that route identifies it, unless the route would reject the client.
-fn admitted<'c>(
-    identified: &Identified<'_, 'c>,
-    subject: &Subject<'_>,
+fn authorize_route<'c>(
+    authed: &Authenticated<'_, 'c>,
+    subject: &RequestAttrs<'_>,
     index: usize,
 ) -> Option<(&'c RouteState, Option<Caller<'c>>)> {
-    let (received, shared) = (identified.routed.received, identified.routed.received.shared());
+    let (context, shared) = (authed.routed.context, authed.routed.context.shared());
     let (route, listeners) = (
         shared.routes.get(index)?,
         &shared.config().routes.get(index)?.listeners,
     );
     // Another listener may be private, or trust other client certificates.
-    let listener = shared.config().listen.get(received.listener)?.name.as_ref();
+    let listener = shared.config().listen.get(context.listener)?.name.as_ref();
     let is_reachable = listeners.is_empty() || listener.is_some_and(|name| listeners.contains(name));
     if !(is_reachable && route.admits_address(subject.client) && route.admits_agent(subject.headers)) {
         return None;
@@ -93,8 +93,8 @@ fn admitted<'c>(
         return Some((route, None));
     };
     let proof = (
-        identified.routed.route.authentication.as_ref()?,
-        identified.caller.as_ref()?,
+        authed.routed.route.authentication.as_ref()?,
+        authed.caller.as_ref()?,
     );
     let caller = authentication.accept(
         &shared.consumers,

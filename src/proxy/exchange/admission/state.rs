@@ -8,24 +8,24 @@ use std::sync::Arc;
 
 use http::{HeaderMap, Request, StatusCode};
 use smallvec::SmallVec;
-use weir_config::Barred;
-use weir_core::decide::headers::{FieldSink as _, X_WEIR_DENIED, explanation, tell};
-use weir_core::decide::{Charge, Decision, DenialReason, Due, Outcome, Reservation, WindowState};
-use weir_core::{DeniedAnswer, HeaderStyle, Hits, Identity, Money, UnixMillis};
+use weir_config::DenyReason;
+use weir_core::decide::headers::{HeaderSink as _, X_WEIR_DENIED, explanation, write_headers};
+use weir_core::decide::{Charge, Decision, DenialReason, SyncAction, Outcome, Reservation, WindowState};
+use weir_core::{DenialResponse, HeaderStyle, Hits, Identity, Money, UnixMillis};
 use weir_node::admission::Slots;
-use weir_node::{Announcement, Attempt, Pending, WaitBudget};
+use weir_node::{Announcement, AttemptResult, PendingDecision, WaitBudget};
 use weir_telemetry::clock::wall_clock;
 
-use super::deferred_cost::Unheld;
-use crate::exchange::request::context::Received;
-use crate::exchange::response::reply::{Answered, Said};
-use crate::local_reply::{LlmError, Refusal};
-use crate::protocol::body::Inbound;
-use crate::protocol::headers::writer::Fields;
-use crate::rate_limit::charge::{ChargePlan, Charges, Subject};
-use crate::rate_limit::metering::{Ending, Estimate, Meter};
+use super::deferred_cost::DeferredCharges;
+use crate::exchange::request::context::RequestContext;
+use crate::exchange::response::reply::{ClientResponse, ResponseOrigin};
+use crate::local_reply::{LlmError, Rejection};
+use crate::protocol::body::InboundBody;
+use crate::protocol::headers::writer::HeaderWriter;
+use crate::rate_limit::charge::{ChargePlan, Charges, RequestAttrs};
+use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
 use crate::state::shared::ProxyShared;
-use crate::telemetry::access_log::{Counted, Denial, Verdict};
+use crate::telemetry::access_log::{CountedClient, Denial, LimitDecision};
 use crate::upstream::UpstreamError;
 
 /// The rule name for a list that applies to all rules.
@@ -33,48 +33,48 @@ const ALL_RULES: &str = weir_node::RuleCounters::ALL_RULES;
 
 /// The rate limit state of a request.
 #[derive(Default)]
-pub(crate) struct Bill<'c> {
+pub(crate) struct RateLimitState<'c> {
     /// The decision, if any rule applies.
     pub(crate) decision: Option<Decision>,
     /// The rule that rejects the request regardless of its counts, and the reason.
-    barred: Option<(&'c str, DenialReason)>,
+    rejection: Option<(&'c str, DenialReason)>,
     /// The reservations of rules that count by the response.
-    held: Vec<Held>,
-    unheld: Option<Box<Unheld>>,
+    holds: Vec<Hold>,
+    deferred: Option<Box<DeferredCharges>>,
     /// The reservations of rules with `hits.usage`, until the response body takes them over.
     pub(crate) meter: Option<Box<Meter>>,
     /// The cost under each other rule. Fixed costs are recorded only for a log.
-    costs: SmallVec<[Cost; 2]>,
+    costs: SmallVec<[RuleCost; 2]>,
     /// The indices of the shadow rules that would have denied the request.
     shadowed: SmallVec<[usize; 2]>,
     /// The count update that must be sent to peers before the response.
     announcement: Option<Announcement>,
     /// Whether a log or a trace needs the counted client.
     records_client: bool,
-    counted: Option<Box<Counted>>,
+    counted_client: Option<Box<CountedClient>>,
     /// Its concurrency slots, until the response takes them over.
     pub(crate) slots: Slots,
 }
 
 /// Hits that are reserved until the response is known.
-struct Held {
+struct Hold {
     reservation: Reservation,
     /// Whether its windows are in the decision. Those of shadow rules are not.
     is_enforced: bool,
 }
 
 /// The cost of an admitted request under the rule at index `rule`.
-struct Cost {
+struct RuleCost {
     rule: usize,
-    held: Hits,
+    reserved: Hits,
     charged: u64,
 }
 
-impl Cost {
-    fn of(charge: &Charge) -> Self {
+impl RuleCost {
+    fn new(charge: &Charge) -> Self {
         Self {
             rule: charge.rule,
-            held: charge.hits,
+            reserved: charge.hits,
             charged: charge.hits.get().into(),
         }
     }
@@ -82,34 +82,34 @@ impl Cost {
 
 /// Counts all of `charges`, or none, and puts the concurrency slots into `slots`. Waits for peers and in queues.
 pub(crate) async fn check(
-    received: &Received<'_>,
+    context: &RequestContext<'_>,
     charges: &[Charge],
     slots: &mut Slots,
     now: UnixMillis,
 ) -> Decision {
-    match received.shared().decider().attempt(charges, now) {
-        Attempt::Decided(decision) => decision,
-        Attempt::Pending(pending) => wait(received, charges, pending, slots).await,
+    match context.shared().decider().attempt(charges, now) {
+        AttemptResult::Decided(decision) => decision,
+        AttemptResult::Pending(pending) => wait(context, charges, pending, slots).await,
     }
 }
 
 /// Completes a [`check`] whose first attempt is `pending`.
 pub(crate) async fn wait(
-    received: &Received<'_>,
+    context: &RequestContext<'_>,
     charges: &[Charge],
-    pending: Pending,
+    pending: PendingDecision,
     slots: &mut Slots,
 ) -> Decision {
-    let decider = received.shared().decider();
-    received.connection.waits_for_limits.set(true);
+    let decider = context.shared().decider();
+    context.connection.is_queued.set(true);
     // Boxed, because most callers do not get here.
-    let (decision, held) = Box::pin(decider.finish(charges, pending, WaitBudget::FULL)).await;
-    received.connection.waits_for_limits.set(false);
+    let (decision, held) = Box::pin(decider.finish(charges, pending, WaitBudget::UNLIMITED)).await;
+    context.connection.is_queued.set(false);
     *slots = held;
     decision
 }
 
-impl<'c> Bill<'c> {
+impl<'c> RateLimitState<'c> {
     /// Creates the state of a request. With `records_client`, it records the counted client.
     pub(crate) fn new(records_client: bool) -> Self {
         Self {
@@ -124,42 +124,42 @@ impl<'c> Bill<'c> {
     /// A rule, or a list for all rules, rejects the request.
     pub(crate) fn charges(
         &mut self,
-        received: &Received<'c>,
+        context: &RequestContext<'c>,
         plan: &ChargePlan,
-        subject: &Subject<'_>,
-    ) -> Result<Charges, Refusal> {
-        let shared = received.shared();
+        subject: &RequestAttrs<'_>,
+    ) -> Result<Charges, Rejection> {
+        let shared = context.shared();
         let mut shadowed = SmallVec::new();
         let charges = plan.charges(subject, shared.hasher(), &mut shadowed);
         let charges = charges.map_err(|(barred, rule)| {
             let rule = rule.and_then(|index| shared.rules.get(index));
             let rule = rule.map_or(ALL_RULES, |rule| rule.name.as_str());
             let reason = match barred {
-                Barred::Listed => DenialReason::DenyList,
-                Barred::Unidentified => DenialReason::Unidentified,
+                DenyReason::Denylist => DenialReason::DenyList,
+                DenyReason::MissingKey => DenialReason::Unidentified,
             };
-            shared.counters.rejected(rule, reason);
-            self.barred = Some((rule, reason));
-            Refusal::Barred(barred)
+            shared.counters.record_rejected(rule, reason);
+            self.rejection = Some((rule, reason));
+            Rejection::AccessDenied(barred)
         })?;
         for rule in shadowed {
-            self.note_shadowed(shared, rule);
+            self.record_shadowed(shared, rule);
         }
         Ok(charges)
     }
 
     /// Decides `charges` that include shadow rules or variable costs.
-    pub(crate) async fn decide_by_options(
+    pub(crate) async fn decide_with_options(
         &mut self,
-        received: &Received<'c>,
+        context: &RequestContext<'c>,
         charges: &[Charge],
         plan: &ChargePlan,
-        request: &Request<Inbound>,
+        request: &Request<InboundBody>,
     ) -> Decision {
         let (mut enforced, mut shadows) = (Charges::new(), Charges::new());
         // The charges for usage reports, which no limit caps.
-        let mut stated = Charges::new();
-        let shared = received.shared();
+        let mut metered = Charges::new();
+        let shared = context.shared();
         // Includes runtime overrides, because the current limit caps the cost.
         let (rules, now) = (shared.limiter().rules(), wall_clock());
         for charge in charges {
@@ -177,9 +177,9 @@ impl<'c> Bill<'c> {
                 let cost = rule
                     .options
                     .hits
-                    .stated(route.unwrap_or(rule.hits), head.0, head.1);
+                    .uncapped_cost(route.unwrap_or(rule.hits), head.0, head.1);
                 let hits = cost.unwrap_or(hits).max(hits);
-                stated.push(Charge { hits, ..charge });
+                metered.push(Charge { hits, ..charge });
             }
             if rule.options.shadow {
                 shadows.push(charge);
@@ -187,22 +187,22 @@ impl<'c> Bill<'c> {
                 enforced.push(charge);
             }
         }
-        let unheld = Unheld::take_from(shared, [&mut enforced, &mut shadows]);
-        let mut decision = check(received, &enforced, &mut self.slots, now).await;
+        let deferred = DeferredCharges::take_from(shared, [&mut enforced, &mut shadows]);
+        let mut decision = check(context, &enforced, &mut self.slots, now).await;
         if decision.outcome == Outcome::Admitted {
             // The decision may have waited.
             let now = wall_clock();
-            self.hold(received, (&enforced, &stated), &decision, true, now);
+            self.hold(context, (&enforced, &metered), &decision, true, now);
             for charge in &shadows {
-                decision.created |= self.shadow(received, charge, &stated, now);
+                decision.created |= self.count_shadow(context, charge, &metered, now);
             }
-            if let Some(unheld) = unheld {
-                unheld.add_to(&mut decision);
-                self.costs.extend(unheld.charges.iter().map(|charge| Cost {
+            if let Some(deferred) = deferred {
+                deferred.add_to(&mut decision);
+                self.costs.extend(deferred.charges.iter().map(|charge| RuleCost {
                     charged: 0,
-                    ..Cost::of(of_same_rule(&stated, charge).unwrap_or(charge))
+                    ..RuleCost::new(find_by_rule(&metered, charge).unwrap_or(charge))
                 }));
-                self.unheld = Some(unheld);
+                self.deferred = Some(deferred);
             }
         }
         decision
@@ -212,19 +212,19 @@ impl<'c> Bill<'c> {
     /// also in `stated`.
     fn hold(
         &mut self,
-        received: &Received<'c>,
-        (charges, stated): (&[Charge], &[Charge]),
+        context: &RequestContext<'c>,
+        (charges, metered): (&[Charge], &[Charge]),
         decision: &Decision,
         is_enforced: bool,
         now: UnixMillis,
     ) {
-        let shared = received.shared();
+        let shared = context.shared();
         let meter = |charge: &Charge, reservation: Option<&mut Reservation>| {
-            if let Some(charge) = of_same_rule(stated, charge) {
+            if let Some(charge) = find_by_rule(metered, charge) {
                 shared
                     .limiter()
                     .clients()
-                    .meter(charge, decision, reservation, now);
+                    .record_usage(charge, decision, reservation, now);
             }
         };
         let reserve = |charges: &[Charge]| {
@@ -238,13 +238,13 @@ impl<'c> Bill<'c> {
         let mut by_headers = Charges::new();
         for charge in charges {
             if shared.metering.reads_usage(charge.rule) {
-                let new = || Box::new(Meter::new(&shared.metering, received.connection.worker().index()));
+                let new = || Box::new(Meter::new(&shared.metering, context.connection.worker().index()));
                 self.meter
                     .get_or_insert_with(new)
-                    .hold(charge, reserve(&[*charge]));
+                    .add_hold(charge, reserve(&[*charge]));
                 continue;
             }
-            self.costs.push(Cost::of(charge));
+            self.costs.push(RuleCost::new(charge));
             let rule = shared.rules.get(charge.rule);
             if rule.is_some_and(|rule| rule.options.hits.is_known_later()) {
                 by_headers.push(*charge);
@@ -253,7 +253,7 @@ impl<'c> Bill<'c> {
             }
         }
         if !by_headers.is_empty() {
-            self.held.push(Held {
+            self.holds.push(Hold {
                 reservation: reserve(&by_headers),
                 is_enforced,
             });
@@ -261,27 +261,27 @@ impl<'c> Bill<'c> {
     }
 
     /// Returns whether a cost depends on the status or the headers of the response.
-    pub(crate) fn awaits_headers(&self) -> bool {
-        !self.held.is_empty() || self.unheld.is_some()
+    pub(crate) fn needs_headers(&self) -> bool {
+        !self.holds.is_empty() || self.deferred.is_some()
     }
 
     /// Counts the charge of a shadow rule. Returns whether it created a row.
-    fn shadow(
+    fn count_shadow(
         &mut self,
-        received: &Received<'c>,
+        context: &RequestContext<'c>,
         charge: &Charge,
-        stated: &[Charge],
+        metered: &[Charge],
         now: UnixMillis,
     ) -> bool {
-        let shared = received.shared();
+        let shared = context.shared();
         let (decision, permit) = shared.limiter().acquire(&[*charge], now);
         self.slots.add(permit, shared.on_due());
         let is_admitted = decision.outcome == Outcome::Admitted;
         if !is_admitted {
-            self.note_shadowed(shared, charge.rule);
+            self.record_shadowed(shared, charge.rule);
         }
-        if is_admitted || of_same_rule(stated, charge).is_some() {
-            self.hold(received, (&[*charge], stated), &decision, false, now);
+        if is_admitted || find_by_rule(metered, charge).is_some() {
+            self.hold(context, (&[*charge], metered), &decision, false, now);
         }
         // A shadow rule never delays the response.
         drop(shared.decider().announce(decision.due));
@@ -289,20 +289,20 @@ impl<'c> Bill<'c> {
     }
 
     /// Records that the shadow rule at index `rule` would have denied the request.
-    pub(crate) fn note_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
+    pub(crate) fn record_shadowed(&mut self, shared: &ProxyShared, rule: usize) {
         self.shadowed.push(rule);
-        shared.counters.shadowed(rule);
+        shared.counters.record_shadowed(rule);
     }
 
     /// Records the cost of `charge` for a request that authentication rejected with `status`.
-    pub(crate) fn note_rejection_cost(&mut self, shared: &ProxyShared, charge: &Charge, status: StatusCode) {
+    pub(crate) fn record_auth_failure(&mut self, shared: &ProxyShared, charge: &Charge, status: StatusCode) {
         if let Some(rule) = shared.rules.get(charge.rule) {
-            self.costs.push(Cost {
+            self.costs.push(RuleCost {
                 charged: rule
                     .options
                     .hits
                     .by_response(charge.hits, status, &HeaderMap::new()),
-                ..Cost::of(charge)
+                ..RuleCost::new(charge)
             });
         }
     }
@@ -311,19 +311,19 @@ impl<'c> Bill<'c> {
     ///
     /// # Errors
     /// The request is denied.
-    pub(crate) fn decided(
+    pub(crate) fn record_decision(
         &mut self,
-        received: &Received<'c>,
+        context: &RequestContext<'c>,
         decision: Decision,
         charges: &[Charge],
         plan: &ChargePlan,
-        subject: &Subject<'_>,
-    ) -> Result<(), Refusal> {
-        let shared = received.shared();
+        subject: &RequestAttrs<'_>,
+    ) -> Result<(), Rejection> {
+        let shared = context.shared();
         let record_names = || {
             let names = shared.limiter().names();
-            let note = |charge: &Charge, identity: &Identity<'_>| names.record(charge.key, identity);
-            plan.identities(charges, subject, note);
+            let record = |charge: &Charge, identity: &Identity<'_>| names.record(charge.key, identity);
+            plan.for_each_identity(charges, subject, record);
         };
         self.announcement = shared.decider().announce(decision.due);
         if decision.created {
@@ -331,62 +331,62 @@ impl<'c> Bill<'c> {
         }
         if plan.tracks_clients() {
             let (clients, now) = (shared.limiter().clients(), wall_clock());
-            plan.identities(charges, subject, |charge, identity| {
+            plan.for_each_identity(charges, subject, |charge, identity| {
                 clients.track(charge.rule, charge.key, identity, now);
-                if plan.decides_plainly() && decision.outcome == Outcome::Admitted {
-                    clients.meter(charge, &decision, None, now);
+                if plan.is_simple() && decision.outcome == Outcome::Admitted {
+                    clients.record_usage(charge, &decision, None, now);
                 }
             });
         }
-        let worker = received.connection.worker().index();
+        let worker = context.connection.worker().index();
         let decision = &*self.decision.insert(decision);
         if self.records_client {
-            self.counted = counted_client(received, decision, charges, plan, subject);
-            if plan.decides_plainly() && decision.outcome == Outcome::Admitted {
-                self.costs.extend(charges.iter().map(Cost::of));
+            self.counted_client = counted_client(context, decision, charges, plan, subject);
+            if plan.is_simple() && decision.outcome == Outcome::Admitted {
+                self.costs.extend(charges.iter().map(RuleCost::new));
             }
         }
         let Outcome::Denied { window } = decision.outcome else {
             shared
                 .counters
-                .admitted(charges.iter().map(|charge| charge.rule), worker);
+                .count_admitted(charges.iter().map(|charge| charge.rule), worker);
             return Ok(());
         };
-        if shared.counters.denied_one_of(decision, charges, worker) || decision.created {
+        if shared.counters.record_denied_charges(decision, charges, worker) || decision.created {
             record_names();
             shared
                 .limiter()
                 .clients()
-                .share_if_limited(decision, charges, wall_clock());
+                .share_denied_name(decision, charges, wall_clock());
         }
         let rule = decision
             .windows
             .get(window)
             .and_then(|state| shared.rules.get(state.rule));
-        Err(Refusal::Denied(rule.map_or_else(Arc::default, |rule| {
+        Err(Rejection::RateLimited(rule.map_or_else(Arc::default, |rule| {
             Arc::clone(&rule.options.denied)
         })))
     }
 
     /// Counts the costs that depend on the status and headers of the response.
     #[inline]
-    pub(crate) fn settle(&mut self, received: &Received<'c>, answered: &Answered) {
-        if self.awaits_headers() {
-            self.settle_held(received, Some((answered.status(), answered.headers())));
+    pub(crate) fn settle(&mut self, context: &RequestContext<'c>, response: &ClientResponse) {
+        if self.needs_headers() {
+            self.settle_holds(context, Some((response.status(), response.headers())));
         }
         if let Some(meter) = &mut self.meter {
-            begin_response(meter, answered);
+            begin_response(meter, response);
         }
     }
 
     /// Counts the costs of a request whose client disconnected before the response.
     #[cold]
-    pub(crate) fn abandon(&mut self, received: &Received<'c>) {
-        if !self.held.is_empty() {
-            self.settle_held(received, None);
+    pub(crate) fn abandon(&mut self, context: &RequestContext<'c>) {
+        if !self.holds.is_empty() {
+            self.settle_holds(context, None);
         }
         if let Some(meter) = &mut self.meter {
-            meter.settle(Ending::Interrupted(Estimate::Disconnect));
+            meter.settle(ExchangeEnd::Interrupted(Estimate::Disconnect));
         }
     }
 
@@ -396,21 +396,21 @@ impl<'c> Bill<'c> {
     }
 
     /// Without a `response`, each reservation is charged in full.
-    fn settle_held(&mut self, received: &Received<'c>, response: Option<(StatusCode, &HeaderMap)>) {
-        let (shared, worker) = (received.shared(), received.connection.worker().index());
+    fn settle_holds(&mut self, context: &RequestContext<'c>, response: Option<(StatusCode, &HeaderMap)>) {
+        let (shared, worker) = (context.shared(), context.connection.worker().index());
         for cost in &mut self.costs {
             let Some(hits) = shared.rules.get(cost.rule).map(|rule| &rule.options.hits) else {
                 continue;
             };
             if let Some((status, headers)) = response {
-                cost.charged = hits.by_response(cost.held, status, headers);
+                cost.charged = hits.by_response(cost.reserved, status, headers);
             }
             if let Some(counts) = shared.metering.counts(cost.rule, worker) {
-                counts.charged_by_header(cost.charged, hits, response);
+                counts.record_header_cost(cost.charged, hits, response);
             }
         }
-        let mut due = Due::No;
-        for held in self.held.drain(..) {
+        let mut action = SyncAction::No;
+        for held in self.holds.drain(..) {
             let windows = self.decision.as_mut().filter(|_| held.is_enforced);
             let windows = windows.map_or(&mut [][..], |decision| decision.windows.as_mut_slice());
             let settled = shared.limiter().settle(held.reservation, windows, |rule, hits| {
@@ -419,39 +419,39 @@ impl<'c> Bill<'c> {
                     rule.options.hits.by_response(hits, status, headers)
                 })
             });
-            due = due.max(settled);
+            action = action.max(settled);
         }
-        if let (Some(unheld), Some(decision)) = (self.unheld.take(), &mut self.decision) {
+        if let (Some(deferred), Some(decision)) = (self.deferred.take(), &mut self.decision) {
             let cost = |charge: &Charge| {
                 self.costs
                     .iter()
                     .find(|cost| cost.rule == charge.rule)
                     .map_or(0, |cost| cost.charged)
             };
-            due = due.max(unheld.count(shared, &mut decision.windows, cost));
+            action = action.max(deferred.settle(shared, &mut decision.windows, cost));
         }
-        if let Some(announcement) = shared.decider().announce(due) {
+        if let Some(announcement) = shared.decider().announce(action) {
             self.announcement = Some(announcement);
         }
     }
 
     /// Sets the rate limit headers of the response. Returns the decision, if there was one.
-    pub(crate) fn tell(&self, shared: &ProxyShared, fields: &mut Fields<'_>) -> Option<&Decision> {
+    pub(crate) fn set_headers(&self, shared: &ProxyShared, fields: &mut HeaderWriter<'_>) -> Option<&Decision> {
         let settings = shared.config().limits.headers;
-        if let Some((rule, reason)) = self.barred
+        if let Some((rule, reason)) = self.rejection
             && settings.explains_denials
         {
             fields.set(&X_WEIR_DENIED, &explanation(rule, None, reason));
         }
         let decision = self.decision.as_ref()?;
-        tell(decision, &shared.header_names, settings, fields);
+        write_headers(decision, &shared.header_names, settings, fields);
         Some(decision)
     }
 
     /// Describes `refusal` for the SDK of an LLM API. A denial names its limit, unless the rule has its own message.
     #[cold]
-    pub(crate) fn llm_error(&self, shared: &ProxyShared, refusal: &Refusal) -> LlmError {
-        let mut error = LlmError::of(refusal);
+    pub(crate) fn llm_error(&self, shared: &ProxyShared, rejection: &Rejection) -> LlmError {
+        let mut error = LlmError::new(rejection);
         if let Some(decision) = &self.decision
             && let Outcome::Denied { window } = decision.outcome
             && let Some(state) = decision.windows.get(window)
@@ -476,7 +476,7 @@ impl<'c> Bill<'c> {
             } else {
                 ""
             };
-            if error.message == DeniedAnswer::default().message {
+            if error.message == DenialResponse::default().message {
                 error.message += &format!(" for `{}` ({limit}){cause}", rule.name);
             }
             if is_money && state.is_window() && decision.reason == DenialReason::Limit {
@@ -487,9 +487,9 @@ impl<'c> Bill<'c> {
     }
 
     /// Returns the outcome for the access log, if any rule applies.
-    pub(crate) fn verdict(&self, shared: &ProxyShared) -> Option<Verdict> {
-        if let Some((rule, reason)) = self.barred {
-            return Some(Verdict::Denied(Denial {
+    pub(crate) fn log_outcome(&self, shared: &ProxyShared) -> Option<LimitDecision> {
+        if let Some((rule, reason)) = self.rejection {
+            return Some(LimitDecision::Denied(Denial {
                 rule: rule.to_owned(),
                 window: None,
                 reason: reason.label(),
@@ -497,10 +497,10 @@ impl<'c> Bill<'c> {
         }
         let decision = self.decision.as_ref()?;
         let Outcome::Denied { window } = decision.outcome else {
-            return Some(Verdict::Admitted);
+            return Some(LimitDecision::Admitted);
         };
         let denying = decision.windows.get(window);
-        Some(Verdict::Denied(Denial {
+        Some(LimitDecision::Denied(Denial {
             rule: denying
                 .map(|state| rule_name(shared, state.rule))
                 .unwrap_or_default(),
@@ -510,13 +510,13 @@ impl<'c> Bill<'c> {
     }
 
     /// Returns the client as counted by the rule that denied the request, or has the least remaining.
-    pub(crate) fn counted(&self) -> Option<Counted> {
-        self.counted.as_deref().cloned()
+    pub(crate) fn counted_client(&self) -> Option<CountedClient> {
+        self.counted_client.as_deref().cloned()
     }
 
     /// Returns the cost under each rule without `hits.usage`, by the rule's name.
     pub(crate) fn costs(&self, shared: &ProxyShared) -> Vec<(String, u64)> {
-        let named = |cost: &Cost| (rule_name(shared, cost.rule), cost.charged);
+        let named = |cost: &RuleCost| (rule_name(shared, cost.rule), cost.charged);
         self.costs.iter().map(named).collect()
     }
 
@@ -529,36 +529,36 @@ impl<'c> Bill<'c> {
 
 /// Passes the upstream's status and headers to `meter`. A response from Weir itself settles it.
 #[cold]
-fn begin_response(meter: &mut Meter, answered: &Answered) {
-    let ending = match &answered.said {
-        Said::Upstream(_) => {
-            return meter.response_began(
-                answered.status(),
-                answered.headers(),
-                &answered.response.body().lines,
+fn begin_response(meter: &mut Meter, response: &ClientResponse) {
+    let ending = match &response.origin {
+        ResponseOrigin::Upstream(_) => {
+            return meter.record_response(
+                response.status(),
+                response.headers(),
+                &response.response.body().lines,
             );
         }
-        Said::Weir(Refusal::Upstream(UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout)) => {
-            Ending::Interrupted(Estimate::Timeout)
+        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ResponseTimeout | UpstreamError::TotalTimeout)) => {
+            ExchangeEnd::Interrupted(Estimate::Timeout)
         }
-        Said::Weir(Refusal::Upstream(UpstreamError::ClientGone)) => Ending::Interrupted(Estimate::Disconnect),
-        Said::Weir(Refusal::Upstream(error)) if error.may_follow_processing() => {
-            Ending::Interrupted(Estimate::Aborted)
+        ResponseOrigin::Rejection(Rejection::Upstream(UpstreamError::ClientGone)) => ExchangeEnd::Interrupted(Estimate::Disconnect),
+        ResponseOrigin::Rejection(Rejection::Upstream(error)) if error.may_be_processed() => {
+            ExchangeEnd::Interrupted(Estimate::Aborted)
         }
-        Said::Weir(_) | Said::Route => Ending::Unserved,
+        ResponseOrigin::Rejection(_) | ResponseOrigin::Route => ExchangeEnd::NotServed,
     };
     meter.settle(ending);
 }
 
-/// Computes the value of [`Bill::counted`].
+/// Computes the value of [`RateLimitState::counted_client`].
 #[cold]
 fn counted_client(
-    received: &Received<'_>,
+    context: &RequestContext<'_>,
     decision: &Decision,
     charges: &[Charge],
     plan: &ChargePlan,
-    subject: &Subject<'_>,
-) -> Option<Box<Counted>> {
+    subject: &RequestAttrs<'_>,
+) -> Option<Box<CountedClient>> {
     let tightest = match decision.outcome {
         Outcome::Denied { window } => decision.windows.get(window),
         Outcome::Admitted => {
@@ -568,14 +568,14 @@ fn counted_client(
             decision.windows.iter().min_by_key(left)
         }
     };
-    let (index, shared, peer) = (tightest?.rule, received.shared(), received.connection.peer());
+    let (index, shared, peer) = (tightest?.rule, context.shared(), context.connection.peer());
     let bytes_max = shared.config().limits.name_bytes;
     let mut value = None;
-    plan.identities(charges, subject, |charge, identity| {
+    plan.for_each_identity(charges, subject, |charge, identity| {
         if charge.rule == index && bytes_max > 0 {
             let is_peer = matches!(identity, Identity::Ip(address) if *address == peer.address);
             let known = peer
-                .value
+                .address_text
                 .to_str()
                 .ok()
                 .filter(|text| is_peer && text.len() <= bytes_max);
@@ -583,10 +583,10 @@ fn counted_client(
         }
     });
     let rule = rule_name(shared, index);
-    value.map(|value| Box::new(Counted { rule, value }))
+    value.map(|value| Box::new(CountedClient { rule, value }))
 }
 
-fn of_same_rule<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {
+fn find_by_rule<'a>(charges: &'a [Charge], charge: &Charge) -> Option<&'a Charge> {
     charges.iter().find(|other| other.rule == charge.rule)
 }
 

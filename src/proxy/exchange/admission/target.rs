@@ -6,11 +6,11 @@ use http::HeaderValue;
 use http::uri::PathAndQuery;
 use weir_auth::Caller;
 
-use crate::exchange::llm::buffered_body::Buffered;
+use crate::exchange::llm::buffered_body::BufferedBody;
 use crate::route::{Forwarding, RouteState};
 
 /// The destination of a request.
-pub(crate) struct Target<'c> {
+pub(crate) struct ForwardTarget<'c> {
     pub(crate) route: &'c RouteState,
     pub(crate) forwarding: &'c Forwarding,
     /// The path and query for the upstream.
@@ -20,5 +20,5 @@ pub(crate) struct Target<'c> {
     /// The caller, if the route authenticates.
     pub(crate) caller: Option<Caller<'c>>,
     /// The body, if the route has already read it.
-    pub(crate) body: Option<Rc<Buffered>>,
+    pub(crate) body: Option<Rc<BufferedBody>>,
 }

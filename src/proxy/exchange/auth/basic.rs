@@ -19,7 +19,7 @@ use tokio::sync::Mutex as Queue;
 use weir_auth::HtpasswdUser;
 use weir_config::BasicAuth;
 
-use crate::local_reply::Refusal;
+use crate::local_reply::Rejection;
 
 /// The longest wait for a turn at the hashing thread.
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -28,31 +28,31 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 const VERIFIED_MAX: usize = 16_384;
 
 /// Clients are spread over this many queues, and only the head of each waits for the thread.
-const QUEUES: usize = 64;
+const QUEUE_COUNT: usize = 64;
 
 /// Outlives reloads. Its entries cover the hash, so a changed password takes effect at once.
 static VERIFIER: LazyLock<Verifier> = LazyLock::new(|| Verifier {
     key: hmac::Key::generate(hmac::HMAC_SHA256, &SystemRandom::new()).expect("the system has randomness"),
     verified: Mutex::default(),
-    spread: RandomState::new(),
-    clients: std::array::from_fn(|_| Queue::new(())),
-    thread: Queue::new(()),
+    queue_hasher: RandomState::new(),
+    client_queues: std::array::from_fn(|_| Queue::new(())),
+    thread_lock: Queue::new(()),
 });
 
 struct Verifier {
     key: hmac::Key,
     /// Keyed digests of a hash and its password.
     verified: Mutex<HashSet<Vec<u8>>>,
-    spread: RandomState,
-    clients: [Queue<()>; QUEUES],
-    thread: Queue<()>,
+    queue_hasher: RandomState,
+    client_queues: [Queue<()>; QUEUE_COUNT],
+    thread_lock: Queue<()>,
 }
 
 /// Authenticates a request from `client`.
 ///
 /// # Errors
 /// Its credentials are missing or wrong, or could not be verified in time.
-pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAddr) -> Result<(), Refusal> {
+pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAddr) -> Result<(), Rejection> {
     let is_valid = match credentials(headers) {
         None => false,
         Some((name, password)) => match config.user(&name) {
@@ -65,7 +65,7 @@ pub(crate) async fn check(config: &BasicAuth, headers: &HeaderMap, client: IpAdd
             Err(None) => false,
         },
     };
-    is_valid.then_some(()).ok_or_else(|| Refusal::Unauthenticated {
+    is_valid.then_some(()).ok_or_else(|| Rejection::Unauthenticated {
         // Otherwise the message would ask for an API key.
         has_credential: true,
         challenges: vec![config.challenge()],
@@ -97,32 +97,32 @@ impl Verifier {
         user: &HtpasswdUser,
         password: Vec<u8>,
         client: IpAddr,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<bool, Rejection> {
         // A hash contains no colon.
         let entry = hmac::sign(&self.key, &[user.hash().as_bytes(), b":", &password].concat());
         let is_verified = || self.verified().contains(entry.as_ref());
         if is_verified() {
             return Ok(true);
         }
-        let turn = async {
-            let client = self.queue_of(client).lock().await;
+        let permit = async {
+            let client = self.client_queue(client).lock().await;
             // Parallel first requests of one client need only one verification.
             match is_verified() {
                 true => None,
-                false => Some((client, self.thread.lock().await)),
+                false => Some((client, self.thread_lock.lock().await)),
             }
         };
-        let busy = || Refusal::AuthService("too many passwords are being verified");
-        let Some(turn) = tokio::time::timeout(WAIT_MAX, turn).await.map_err(|_| busy())? else {
+        let busy = || Rejection::AuthService("too many passwords are being verified");
+        let Some(permit) = tokio::time::timeout(WAIT_MAX, permit).await.map_err(|_| busy())? else {
             return Ok(true);
         };
         let user = user.clone();
         // The thread holds the turn, so that a client cannot start another hash by disconnecting.
         let hashing = tokio::task::spawn_blocking(move || {
-            let _turn = turn;
+            let _permit = permit;
             let is_valid = user.verify(&password);
             if is_valid {
-                self.remember(entry.as_ref());
+                self.cache(entry.as_ref());
             }
             is_valid
         });
@@ -130,15 +130,15 @@ impl Verifier {
     }
 
     /// An IPv6 client usually has a whole /64.
-    fn queue_of(&self, client: IpAddr) -> &Queue<()> {
+    fn client_queue(&self, client: IpAddr) -> &Queue<()> {
         let network = match client.to_canonical() {
             IpAddr::V4(address) => u128::from(address.to_bits()),
             IpAddr::V6(address) => address.to_bits() >> 64,
         };
-        &self.clients[self.spread.hash_one(network) as usize % QUEUES]
+        &self.client_queues[self.queue_hasher.hash_one(network) as usize % QUEUE_COUNT]
     }
 
-    fn remember(&self, entry: &[u8]) {
+    fn cache(&self, entry: &[u8]) {
         let mut verified = self.verified();
         if verified.len() >= VERIFIED_MAX {
             verified.clear();

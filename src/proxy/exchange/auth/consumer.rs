@@ -1,20 +1,20 @@
 //! Authentication: finds the consumer of a request.
 
 use http::Request;
-use weir_auth::{Caller, Rejection, TokenRejection};
+use weir_auth::{Caller, AuthRejection, TokenRejection};
 use weir_telemetry::clock::wall_clock;
 
 use crate::exchange::debug_events;
-use crate::exchange::report::Report;
-use crate::exchange::routing::Routed;
-use crate::local_reply::Refusal;
-use crate::protocol::body::Inbound;
+use crate::exchange::report::RequestReport;
+use crate::exchange::routing::RoutedRequest;
+use crate::local_reply::Rejection;
+use crate::protocol::body::InboundBody;
 use crate::route::Destination;
-use crate::route::policy::authentication::Authentication;
+use crate::route::policy::authentication::RouteAuth;
 
 /// A request that has passed the authentication of its route.
-pub(crate) struct Identified<'r, 'c> {
-    pub(crate) routed: Routed<'r, 'c>,
+pub(crate) struct Authenticated<'r, 'c> {
+    pub(crate) routed: RoutedRequest<'r, 'c>,
     /// `None` if the route does not authenticate this request.
     pub(crate) caller: Option<Caller<'c>>,
     /// The requested model in lowercase, on a route with `llm`.
@@ -24,10 +24,10 @@ pub(crate) struct Identified<'r, 'c> {
 /// Authenticates a request. Returns `None` if its token needs a key that is being fetched, and [`identify`] has to wait.
 #[inline]
 pub(crate) fn try_identify<'c>(
-    routed: &Routed<'_, 'c>,
-    report: &mut Report<'c>,
-) -> Option<Result<Option<Caller<'c>>, Refusal>> {
-    let Some(authentication) = authentication_of(routed) else {
+    routed: &RoutedRequest<'_, 'c>,
+    report: &mut RequestReport<'c>,
+) -> Option<Result<Option<Caller<'c>>, Rejection>> {
+    let Some(authentication) = required_auth(routed) else {
         return Some(Ok(None));
     };
     let verified = verify(routed, authentication);
@@ -39,49 +39,49 @@ pub(crate) fn try_identify<'c>(
 /// # Errors
 /// The request is unauthenticated, or its consumer is not allowed.
 pub(crate) async fn identify<'c>(
-    routed: &Routed<'_, 'c>,
-    report: &mut Report<'c>,
-) -> Result<Option<Caller<'c>>, Refusal> {
-    let Some(authentication) = authentication_of(routed) else {
+    routed: &RoutedRequest<'_, 'c>,
+    report: &mut RequestReport<'c>,
+) -> Result<Option<Caller<'c>>, Rejection> {
+    let Some(authentication) = required_auth(routed) else {
         return Ok(None);
     };
     let mut verified = verify(routed, authentication);
     if needs_keys(&verified) {
-        let signals = routed.received.shared().key_signals();
+        let signals = routed.context.shared().key_signals();
         verified = signals.retry(|| verify(routed, authentication), needs_keys).await;
     }
     authorize(routed, authentication, verified, report)
 }
 
-fn authentication_of<'c>(routed: &Routed<'_, 'c>) -> Option<&'c Authentication> {
+fn required_auth<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<&'c RouteAuth> {
     let authentication = routed.route.authentication.as_ref();
     authentication.filter(|auth| !auth.skips(routed.request.method()))
 }
 
 fn authorize<'c>(
-    routed: &Routed<'_, 'c>,
-    authentication: &'c Authentication,
-    verified: Result<Caller<'c>, Rejection>,
-    report: &mut Report<'c>,
-) -> Result<Option<Caller<'c>>, Refusal> {
-    let shared = routed.received.shared();
-    if let Err(Rejection {
+    routed: &RoutedRequest<'_, 'c>,
+    authentication: &'c RouteAuth,
+    verified: Result<Caller<'c>, AuthRejection>,
+    report: &mut RequestReport<'c>,
+) -> Result<Option<Caller<'c>>, Rejection> {
+    let shared = routed.context.shared();
+    if let Err(AuthRejection {
         token: Some(reason), ..
     }) = verified
     {
         if matches!(reason, TokenRejection::UnknownKey | TokenRejection::Signature) {
             shared.key_signals().report_miss();
         }
-        report.token_rejected(reason);
+        report.record_token_rejection(reason);
     }
-    let found = |caller: &Caller<'_>| debug_events::identified(routed.received, caller);
-    let caller = Some(authentication.authorize(&shared.consumers, verified, found)?);
-    report.identified(caller.clone());
+    let on_found = |caller: &Caller<'_>| debug_events::consumer_identified(routed.context, caller);
+    let caller = Some(authentication.authorize(&shared.consumers, verified, on_found)?);
+    report.set_caller(caller.clone());
     Ok(caller)
 }
 
-impl<'r, 'c> Identified<'r, 'c> {
-    pub(crate) fn new(routed: Routed<'r, 'c>, caller: Option<Caller<'c>>) -> Self {
+impl<'r, 'c> Authenticated<'r, 'c> {
+    pub(crate) fn new(routed: RoutedRequest<'r, 'c>, caller: Option<Caller<'c>>) -> Self {
         let model = None;
         Self {
             routed,
@@ -93,7 +93,7 @@ impl<'r, 'c> Identified<'r, 'c> {
     /// Returns a copy of the request head in which the identity headers have the values that `destination` will receive.
     /// Otherwise a client could choose its own tier or counter.
     #[cold]
-    pub(crate) fn with_identity_headers(&self, destination: &Destination) -> Request<Inbound> {
+    pub(crate) fn with_identity_headers(&self, destination: &Destination) -> Request<InboundBody> {
         let (request, caller) = (self.routed.request, self.caller.as_ref());
         let mut copy = self.routed.without_body();
         *copy.headers_mut() = destination.with_identity_headers(request.headers(), request.uri(), caller);
@@ -101,12 +101,12 @@ impl<'r, 'c> Identified<'r, 'c> {
     }
 }
 
-fn verify<'c>(routed: &Routed<'_, 'c>, authentication: &Authentication) -> Result<Caller<'c>, Rejection> {
+fn verify<'c>(routed: &RoutedRequest<'_, 'c>, authentication: &RouteAuth) -> Result<Caller<'c>, AuthRejection> {
     let request = routed.request;
     let credentials = (request.headers(), request.uri().query().unwrap_or_default());
-    authentication.verify(&routed.received.shared().consumers, credentials, wall_clock)
+    authentication.verify(&routed.context.shared().consumers, credentials, wall_clock)
 }
 
-fn needs_keys(verified: &Result<Caller<'_>, Rejection>) -> bool {
+fn needs_keys(verified: &Result<Caller<'_>, AuthRejection>) -> bool {
     matches!(verified, Err(rejection) if rejection.token == Some(TokenRejection::KeysUnavailable))
 }

@@ -9,23 +9,23 @@ use std::time::{Duration, Instant};
 use http::header::{self, HeaderMap, HeaderValue};
 use http::{Request, StatusCode};
 use weir_config::ExternalAuth;
-use weir_config::request::path::{Written, rooted};
+use weir_config::request::path::{RawPath, with_leading_slash};
 use weir_telemetry::log::{REQUEST_TARGET, debug};
 
-use super::consumer::Identified;
+use super::consumer::Authenticated;
 use super::headers::AuthHeaders;
-use crate::exchange::report::Report;
+use crate::exchange::report::RequestReport;
 use crate::exchange::response::body::discard;
-use crate::exchange::response::reply::OwnReply;
-use crate::exchange::routing::Routed;
-use crate::local_reply::Refusal;
-use crate::protocol::body::{Inbound, RequestBody};
+use crate::exchange::response::reply::LocalReply;
+use crate::exchange::routing::RoutedRequest;
+use crate::local_reply::Rejection;
+use crate::protocol::body::{InboundBody, RequestBody};
 use crate::protocol::headers::hop_by_hop::{prepare_request, remove_all};
-use crate::protocol::headers::sanitize::drop_with_twins;
-use crate::route::OwnAnswer;
+use crate::protocol::headers::sanitize::drop_with_aliases;
+use crate::route::DirectResponse;
 use crate::route::policy::authentication;
-use crate::telemetry::metrics::Outcome;
-use crate::upstream::{Journey, Manner, Personal, Sorted, Tries, UpstreamError};
+use crate::telemetry::metrics::AccessOutcome;
+use crate::upstream::{ForwardParams, SendOptions, PinnedConnection, HashInput, Attempts, UpstreamError};
 
 /// How long the unused response body is read so that the connection can be reused. It usually arrives with the headers.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
@@ -35,17 +35,17 @@ const DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 /// # Errors
 /// The service denies the request, fails or times out.
 pub(crate) async fn check(
-    identified: &Identified<'_, '_>,
+    authed: &Authenticated<'_, '_>,
     (index, config): &(usize, ExternalAuth),
-    report: &mut Report<'_>,
-) -> Result<Request<Inbound>, OwnReply> {
-    let routed = &identified.routed;
-    let count = |outcome| routed.received.connection.worker().shard().external_auth(outcome);
-    let (status, response) = send(identified, *index, config).await.map_err(|_| {
-        count(Outcome::Failed);
-        Refusal::AuthService("the authentication service is unavailable")
+    report: &mut RequestReport<'_>,
+) -> Result<Request<InboundBody>, LocalReply> {
+    let routed = &authed.routed;
+    let count = |outcome| routed.context.connection.worker().shard().external_auth(outcome);
+    let (status, response) = send(authed, *index, config).await.map_err(|_| {
+        count(AccessOutcome::Failed);
+        Rejection::AuthService("the authentication service is unavailable")
     })?;
-    let request_id = routed.received.request_id.to_str().unwrap_or_default();
+    let request_id = routed.context.request_id.to_str().unwrap_or_default();
     debug!(target: REQUEST_TARGET, request_id, status = status.as_u16(), "authentication service responded");
     let mut added = AuthHeaders {
         cookies: response.get_all(header::SET_COOKIE).iter().cloned().collect(),
@@ -53,14 +53,14 @@ pub(crate) async fn check(
     };
     if !status.is_success() {
         let Some(denial) = denial(status, &response, config, routed) else {
-            count(Outcome::Failed);
-            return Err(Refusal::AuthService("unexpected response from the authentication service").into());
+            count(AccessOutcome::Failed);
+            return Err(Rejection::AuthService("unexpected response from the authentication service").into());
         };
-        count(Outcome::Denied);
+        count(AccessOutcome::Denied);
         report.auth_headers = Some(Box::new(added));
         return Err(denial);
     }
-    count(Outcome::Allowed);
+    count(AccessOutcome::Allowed);
     for (name, value) in response
         .iter()
         .filter(|(name, _)| config.copy_headers.contains(name))
@@ -78,12 +78,12 @@ fn denial(
     status: StatusCode,
     response: &HeaderMap,
     config: &ExternalAuth,
-    routed: &Routed<'_, '_>,
-) -> Option<OwnReply> {
-    let redirect = |status, location| OwnReply::Route(Box::new(OwnAnswer::redirect(status, location)));
+    routed: &RoutedRequest<'_, '_>,
+) -> Option<LocalReply> {
+    let redirect = |status, location| LocalReply::Route(Box::new(DirectResponse::redirect(status, location)));
     Some(match (status.as_u16(), &config.sign_in) {
         (401, Some(template)) => redirect(StatusCode::FOUND, sign_in_url(template, routed)?),
-        (401, None) => OwnReply::Refusal(Refusal::Unauthenticated {
+        (401, None) => LocalReply::Rejection(Rejection::Unauthenticated {
             has_credential: true,
             challenges: response
                 .get_all(header::WWW_AUTHENTICATE)
@@ -91,13 +91,13 @@ fn denial(
                 .cloned()
                 .collect(),
         }),
-        (403, _) => Refusal::Forbidden("Forbidden").into(),
+        (403, _) => Rejection::Forbidden("Forbidden").into(),
         (301..=303 | 307 | 308, _) => redirect(status, response.get(header::LOCATION)?.clone()),
         _ => return None,
     })
 }
 
-fn sign_in_url(template: &str, routed: &Routed<'_, '_>) -> Option<HeaderValue> {
+fn sign_in_url(template: &str, routed: &RoutedRequest<'_, '_>) -> Option<HeaderValue> {
     let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
     let url = template
         .replace("{uri}", &encoded(&original_uri(routed)))
@@ -107,9 +107,9 @@ fn sign_in_url(template: &str, routed: &Routed<'_, '_>) -> Option<HeaderValue> {
 }
 
 /// The path and query with dot segments resolved, so that the service judges the path that the upstream serves.
-fn original_uri(routed: &Routed<'_, '_>) -> String {
+fn original_uri(routed: &RoutedRequest<'_, '_>) -> String {
     let uri = routed.request.uri();
-    let path = rooted(Written::new(uri.path()).as_str());
+    let path = with_leading_slash(RawPath::new(uri.path()).as_str());
     match uri.query() {
         Some(query) => format!("{path}?{query}"),
         None => path,
@@ -117,51 +117,51 @@ fn original_uri(routed: &Routed<'_, '_>) -> String {
 }
 
 async fn send(
-    identified: &Identified<'_, '_>,
+    authed: &Authenticated<'_, '_>,
     index: usize,
     config: &ExternalAuth,
 ) -> Result<(StatusCode, HeaderMap), UpstreamError> {
-    let (received, original) = (identified.routed.received, identified.routed.request);
+    let (context, original) = (authed.routed.context, authed.routed.request);
     let mut request = Request::new(RequestBody::Empty);
     request.method_mut().clone_from(&config.method);
-    *request.headers_mut() = subrequest_headers(identified, config).ok_or(UpstreamError::Unusable)?;
-    let upstream = &received.plan.upstreams[index];
-    let journey = Journey {
-        request_id: &received.request_id,
+    *request.headers_mut() = subrequest_headers(authed, config).ok_or(UpstreamError::InvalidResponse)?;
+    let upstream = &context.plan.upstreams[index];
+    let params = ForwardParams {
+        request_id: &context.request_id,
         is_mirror: false,
         path: Cow::Borrowed(&config.path),
-        hash: upstream.hash(&Sorted {
+        hash: upstream.hash(&HashInput {
             headers: original.headers(),
             uri: original.uri(),
-            client: received.client_ip(original.headers()),
-            consumer: identified.caller.as_ref().map(|caller| &*caller.consumer.name),
+            client: context.client_ip(original.headers()),
+            consumer: authed.caller.as_ref().map(|caller| &*caller.consumer.name),
         }),
-        shard: received.connection.worker().shard(),
-        personal: &Rc::<Personal>::default(),
+        shard: context.connection.worker().shard(),
+        pinned: &Rc::<PinnedConnection>::default(),
         started: Instant::now(),
-        timeouts: upstream.timeouts().or(None, Some(config.timeout)),
-        manner: Manner::default(),
+        timeouts: upstream.timeouts().with_overrides(None, Some(config.timeout)),
+        options: SendOptions::default(),
     };
-    let mut tries = Tries::new(upstream, journey, request);
-    let answer = tries
-        .answer()
+    let mut attempts = Attempts::new(upstream, params, request);
+    let reply = attempts
+        .response()
         .await
-        .inspect_err(|error| tries.note_failure(error))?;
-    let head = (answer.response.status(), answer.response.headers().clone());
-    let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(answer)).await;
+        .inspect_err(|error| attempts.record_failure(error))?;
+    let head = (reply.response.status(), reply.response.headers().clone());
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(reply)).await;
     Ok(head)
 }
 
 /// The client's headers, with the original request described as both ingress-nginx and Traefik do it.
-fn subrequest_headers(identified: &Identified<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
-    let routed = &identified.routed;
-    let (received, request) = (routed.received, routed.request);
+fn subrequest_headers(authed: &Authenticated<'_, '_>, config: &ExternalAuth) -> Option<HeaderMap> {
+    let routed = &authed.routed;
+    let (context, request) = (routed.context, routed.request);
     let mut headers = request.headers().clone();
-    let client = (received.connection.peer(), received.client_ip(&headers));
+    let client = (context.connection.peer(), context.client_ip(&headers));
     // A service that echoes request headers would approve forged values. It still needs the client's credentials.
     for name in &config.copy_headers {
         if !matches!(name.as_str(), "authorization" | "cookie") {
-            drop_with_twins(&mut headers, name.as_str());
+            drop_with_aliases(&mut headers, name.as_str());
         }
     }
     let host = HeaderValue::from_str(routed.host).ok();
@@ -170,13 +170,13 @@ fn subrequest_headers(identified: &Identified<'_, '_>, config: &ExternalAuth) ->
         request.version(),
         client,
         host.as_ref(),
-        &received.request_id,
+        &context.request_id,
     );
     // These describe the client's body or resource, and would make the service wait for a body or return 304.
     remove_all(&mut headers, |name| {
         name.starts_with("if-") || matches!(name, "connection" | "content-length" | "host" | "range" | "te")
     });
-    authentication::announce(identified.caller.as_ref(), &mut headers);
+    authentication::set_consumer_headers(authed.caller.as_ref(), &mut headers);
     let (method, uri) = (request.method().as_str(), original_uri(routed));
     let url = format!("{}://{}{uri}", routed.scheme.as_str(), routed.host);
     for (name, value) in [
@@ -188,7 +188,7 @@ fn subrequest_headers(identified: &Identified<'_, '_>, config: &ExternalAuth) ->
         ("x-original-uri", &uri),
         ("x-original-url", &url),
     ] {
-        drop_with_twins(&mut headers, name);
+        drop_with_aliases(&mut headers, name);
         headers
             .try_insert(name, HeaderValue::from_bytes(value.as_bytes()).ok()?)
             .ok()?;

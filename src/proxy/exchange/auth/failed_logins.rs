@@ -7,23 +7,23 @@
 use std::borrow::Cow;
 
 use http::{HeaderMap, StatusCode};
-use weir_core::decide::{Charge, Decision, Due, Outcome, Reservation, WindowState};
+use weir_core::decide::{Charge, Decision, SyncAction, Outcome, Reservation, WindowState};
 use weir_node::admission::Slots;
 use weir_telemetry::clock::wall_clock;
 
-use crate::exchange::admission::deferred_cost::Unheld;
-use crate::exchange::admission::state::{Bill, check};
-use crate::exchange::response::reply::OwnReply;
-use crate::exchange::routing::Routed;
-use crate::local_reply::Refusal;
-use crate::protocol::headers::sanitize::drop_with_twins;
-use crate::rate_limit::charge::login::FAILURES as LOGIN_FAILURES;
-use crate::rate_limit::charge::{Charges, Subject};
-use crate::route::{Destination, host_name};
+use crate::exchange::admission::deferred_cost::DeferredCharges;
+use crate::exchange::admission::state::{RateLimitState, check};
+use crate::exchange::response::reply::LocalReply;
+use crate::exchange::routing::RoutedRequest;
+use crate::local_reply::Rejection;
+use crate::protocol::headers::sanitize::drop_with_aliases;
+use crate::rate_limit::charge::login::FAILURE_STATUSES as LOGIN_FAILURES;
+use crate::rate_limit::charge::{Charges, RequestAttrs};
+use crate::route::{Destination, normalize_host};
 use crate::state::shared::ProxyShared;
 
 /// A request whose credentials are being checked. If it is dropped because the client disconnected, it counts as failed.
-pub(crate) struct Attempt<'c> {
+pub(crate) struct LoginAttempt<'c> {
     /// Its plan names the client in logs and in the admin API.
     destination: &'c Destination,
     /// The charges of enforced rules, their decision and their reservation.
@@ -32,37 +32,37 @@ pub(crate) struct Attempt<'c> {
     reservation: Reservation,
     /// The reservation of each shadow rule, or the rule's index if it would have denied the request.
     shadows: Vec<Result<Reservation, usize>>,
-    unheld: Option<Box<Unheld>>,
+    deferred: Option<Box<DeferredCharges>>,
 }
 
 /// Whether the request is authenticated on a route with a rule that counts failures.
 #[inline]
-pub(crate) fn is_limited(routed: &Routed<'_, '_>) -> bool {
+pub(crate) fn is_limited(routed: &RoutedRequest<'_, '_>) -> bool {
     let route = routed.route;
     let authenticates = route.external_auth.is_some()
         || route.basic_auth.is_some()
         || (route.authentication.as_ref()).is_some_and(|auth| !auth.skips(routed.request.method()));
-    authenticates && route.destinations().any(|to| to.plan.counts_failed_logins())
+    authenticates && route.destinations().any(|to| to.charge_plan.counts_failed_logins())
 }
 
 /// The status by which a denial of the external authentication service is counted. A redirect to a sign-in page is a 401.
-pub(crate) fn status_of(reply: &OwnReply) -> StatusCode {
+pub(crate) fn denial_status(reply: &LocalReply) -> StatusCode {
     match reply {
-        OwnReply::Route(_) => StatusCode::UNAUTHORIZED,
-        OwnReply::Refusal(refusal) => refusal.status(),
+        LocalReply::Route(_) => StatusCode::UNAUTHORIZED,
+        LocalReply::Rejection(rejection) => rejection.status(),
     }
 }
 
-impl<'c> Attempt<'c> {
+impl<'c> LoginAttempt<'c> {
     /// Reserves the cost of a failure. Returns `None` if no rule applies to this client.
     ///
     /// # Errors
     /// The client is over a limit, so its credentials must not be checked.
     pub(crate) async fn begin(
-        routed: &Routed<'_, 'c>,
-        bill: &mut Bill<'c>,
-    ) -> Result<Option<Box<Self>>, Refusal> {
-        let shared = routed.received.shared();
+        routed: &RoutedRequest<'_, 'c>,
+        limits: &mut RateLimitState<'c>,
+    ) -> Result<Option<Box<Self>>, Rejection> {
+        let shared = routed.context.shared();
         let limiter = shared.limiter();
         let Some((destination, all)) = charges(routed) else {
             return Ok(None);
@@ -74,12 +74,12 @@ impl<'c> Attempt<'c> {
                 .is_some_and(|rule| rule.options.shadow)
         };
         let (mut shadows, mut charges): (Charges, Charges) = all.into_iter().partition(is_shadow);
-        let unheld = Unheld::take_from(shared, [&mut charges, &mut shadows]);
+        let deferred = DeferredCharges::take_from(shared, [&mut charges, &mut shadows]);
         // `admit` takes the concurrency slots once the caller is known.
-        let decision = check(routed.received, &charges, &mut Slots::default(), wall_clock()).await;
+        let decision = check(routed.context, &charges, &mut Slots::default(), wall_clock()).await;
         let mut reservation = limiter.reserve_counted(&charges, &decision, wall_clock());
         if decision.outcome != Outcome::Admitted {
-            return record(routed, destination, decision, &charges, bill).map(|()| None);
+            return record(routed, destination, decision, &charges, limits).map(|()| None);
         }
         reservation.let_in();
         let hold_shadow = |charge: &Charge| {
@@ -94,7 +94,7 @@ impl<'c> Attempt<'c> {
             charges,
             decision,
             reservation,
-            unheld,
+            deferred,
             shadows: shadows.iter().map(hold_shadow).collect(),
         })))
     }
@@ -102,14 +102,14 @@ impl<'c> Attempt<'c> {
     /// Releases the reservations without counting anything.
     pub(crate) fn release(self, shared: &ProxyShared) {
         for reservation in self.shadows.into_iter().flatten().chain([self.reservation]) {
-            let due = shared.limiter().settle(reservation, &mut [], |_, _| 0);
-            drop(shared.decider().announce(due));
+            let action = shared.limiter().settle(reservation, &mut [], |_, _| 0);
+            drop(shared.decider().announce(action));
         }
     }
 
     /// Counts a request that authentication rejected with `status`. An outage of the authentication service is not a failure.
-    pub(crate) fn reject(mut self, status: StatusCode, routed: &Routed<'_, 'c>, bill: &mut Bill<'c>) {
-        let shared = routed.received.shared();
+    pub(crate) fn reject(mut self, status: StatusCode, routed: &RoutedRequest<'_, 'c>, limits: &mut RateLimitState<'c>) {
+        let shared = routed.context.shared();
         if !LOGIN_FAILURES.contains(&status) {
             return self.release(shared);
         }
@@ -119,40 +119,40 @@ impl<'c> Attempt<'c> {
                 rule.options.hits.by_response(hits, status, &HeaderMap::new())
             })
         };
-        let settle = |reservation, windows: &mut [WindowState]| -> Due {
+        let settle = |reservation, windows: &mut [WindowState]| -> SyncAction {
             shared.limiter().settle(reservation, windows, cost)
         };
         self.decision.due = settle(self.reservation, &mut self.decision.windows);
-        if let Some(unheld) = self.unheld {
-            unheld.add_to(&mut self.decision);
-            let due = unheld.count(shared, &mut self.decision.windows, |charge| {
+        if let Some(deferred) = self.deferred {
+            deferred.add_to(&mut self.decision);
+            let action = deferred.settle(shared, &mut self.decision.windows, |charge| {
                 cost(charge.rule, charge.hits)
             });
-            self.decision.due = self.decision.due.max(due);
-            self.charges.extend(unheld.charges);
+            self.decision.due = self.decision.due.max(action);
+            self.charges.extend(deferred.charges);
         }
         for charge in &self.charges {
-            bill.note_rejection_cost(shared, charge, status);
+            limits.record_auth_failure(shared, charge, status);
         }
         for shadow in self.shadows {
             match shadow {
                 Ok(reservation) => self.decision.due = self.decision.due.max(settle(reservation, &mut [])),
-                Err(rule) => bill.note_shadowed(shared, rule),
+                Err(rule) => limits.record_shadowed(shared, rule),
             }
         }
         // The limits admitted the attempt, so this cannot fail.
-        let _ = record(routed, self.destination, self.decision, &self.charges, bill);
+        let _ = record(routed, self.destination, self.decision, &self.charges, limits);
     }
 }
 
 /// The charges for a failure, and the first destination that has any. The upstream is chosen only after authentication, so
 /// the rules of all of the route's upstreams apply.
-fn charges<'c>(routed: &Routed<'_, 'c>) -> Option<(&'c Destination, Charges)> {
-    let (shared, request) = (routed.received.shared(), routed.request);
+fn charges<'c>(routed: &RoutedRequest<'_, 'c>) -> Option<(&'c Destination, Charges)> {
+    let (shared, request) = (routed.context.shared(), routed.request);
     let rules = shared.limiter().rules();
     let (mut first, mut all) = (None, Charges::new());
     for destination in routed.route.destinations() {
-        let of_subject = |subject: &Subject<'_>| destination.plan.login_charges(subject, shared.hasher());
+        let of_subject = |subject: &RequestAttrs<'_>| destination.charge_plan.login_charges(subject, shared.hasher());
         for charge in with_subject(routed, destination, of_subject) {
             let is_new = !all
                 .iter()
@@ -172,23 +172,23 @@ fn charges<'c>(routed: &Routed<'_, 'c>) -> Option<(&'c Destination, Charges)> {
 
 /// Passes `decision` on to peers, response headers, metrics and the access log.
 fn record<'c>(
-    routed: &Routed<'_, 'c>,
+    routed: &RoutedRequest<'_, 'c>,
     destination: &Destination,
     decision: Decision,
     charges: &[Charge],
-    bill: &mut Bill<'c>,
-) -> Result<(), Refusal> {
+    limits: &mut RateLimitState<'c>,
+) -> Result<(), Rejection> {
     with_subject(routed, destination, |subject| {
-        bill.decided(routed.received, decision, charges, &destination.plan, subject)
+        limits.record_decision(routed.context, decision, charges, &destination.charge_plan, subject)
     })
 }
 
 /// Calls `read` with the request as rules see it before authentication: without a caller, and without the headers that only
 /// authentication may set.
 fn with_subject<R>(
-    routed: &Routed<'_, '_>,
+    routed: &RoutedRequest<'_, '_>,
     destination: &Destination,
-    read: impl FnOnce(&Subject<'_>) -> R,
+    read: impl FnOnce(&RequestAttrs<'_>) -> R,
 ) -> R {
     let mut headers = Cow::Borrowed(routed.request.headers());
     for name in routed
@@ -196,14 +196,14 @@ fn with_subject<R>(
         .external_auth
         .iter()
         .flat_map(|service| &service.1.copy_headers)
-        .chain(destination.plan.identity_headers())
+        .chain(destination.charge_plan.identity_headers())
     {
         if headers.contains_key(name) {
-            drop_with_twins(headers.to_mut(), name.as_str());
+            drop_with_aliases(headers.to_mut(), name.as_str());
         }
     }
-    read(&Subject {
+    read(&RequestAttrs {
         headers: &headers,
-        ..routed.subject(destination, &host_name(routed.host))
+        ..routed.subject(destination, &normalize_host(routed.host))
     })
 }

@@ -3,7 +3,7 @@
 use http::header::{self, HeaderMap, HeaderValue};
 use weir_config::ExternalAuth;
 
-use crate::protocol::headers::sanitize::drop_with_twins;
+use crate::protocol::headers::sanitize::drop_with_aliases;
 
 /// What the authentication service contributes to a request and its response.
 #[derive(Default)]
@@ -18,7 +18,7 @@ impl AuthHeaders {
     /// Replaces the `copy_headers` of a request. Those that the service did not return are removed.
     pub(crate) fn apply_to_request(&self, config: &ExternalAuth, headers: &mut HeaderMap) {
         for name in &config.copy_headers {
-            drop_with_twins(headers, name.as_str());
+            drop_with_aliases(headers, name.as_str());
         }
         headers.extend(self.copied.clone());
     }

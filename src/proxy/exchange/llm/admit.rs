@@ -8,19 +8,19 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCO
 use http::{HeaderMap, HeaderValue, StatusCode};
 use hyper::body::Body as _;
 
-use super::buffered_body::Buffered;
+use super::buffered_body::BufferedBody;
 use crate::exchange::admission::admit::dispatch;
-use crate::exchange::admission::target::Target;
-use crate::exchange::auth::consumer::Identified;
-use crate::exchange::report::Report;
-use crate::exchange::response::reply::OwnReply;
-use crate::exchange::routing::Routed;
-use crate::local_reply::Refusal;
-use crate::protocol::body::{BodyError, BodySource as _, Inbound, MessageBody};
-use crate::protocol::headers::hop_by_hop::{is_websocket, wanted_tunnel};
+use crate::exchange::admission::target::ForwardTarget;
+use crate::exchange::auth::consumer::Authenticated;
+use crate::exchange::report::RequestReport;
+use crate::exchange::response::reply::LocalReply;
+use crate::exchange::routing::RoutedRequest;
+use crate::local_reply::Rejection;
+use crate::protocol::body::{BodyError, BodySource as _, InboundBody, Http1Body};
+use crate::protocol::headers::hop_by_hop::{is_websocket, requested_upgrade};
 use crate::protocol::http1::Violation;
-use crate::rate_limit::metering::Ending;
-use crate::rate_limit::usage::{Call, CallError, Edit};
+use crate::rate_limit::metering::ExchangeEnd;
+use crate::rate_limit::usage::{LlmRequest, LlmRequestError, BodyEdit};
 use crate::route::{Destination, LlmRoute};
 use crate::upstream::UpstreamError;
 
@@ -32,42 +32,42 @@ const BODY_BYTES_MAX: u64 = 64 << 20;
 /// # Errors
 /// The request cannot be metered, its model is not allowed, or a limit denies it.
 pub(crate) async fn admit<'c>(
-    identified: Identified<'_, 'c>,
-    inbound: Inbound,
+    authed: Authenticated<'_, 'c>,
+    inbound: InboundBody,
     llm: &LlmRoute,
-    report: &mut Report<'c>,
-) -> Result<Target<'c>, OwnReply> {
-    let routed = &identified.routed;
-    if wanted_tunnel(routed.request).is_some_and(|wanted| is_websocket(&wanted)) {
+    report: &mut RequestReport<'c>,
+) -> Result<ForwardTarget<'c>, LocalReply> {
+    let routed = &authed.routed;
+    if requested_upgrade(routed.request).is_some_and(|wanted| is_websocket(&wanted)) {
         return Err(invalid("WebSockets are not supported, because the gateway cannot meter them").into());
     }
-    let (buffered, bytes) = read(routed, inbound).await?;
+    let (buffered, bytes) = read_body(routed, inbound).await?;
     let call = (!bytes.is_empty())
-        .then(|| Call::scan(&bytes))
+        .then(|| LlmRequest::scan(&bytes))
         .transpose()
         .map_err(invalid)?;
-    let destination = destination(routed, llm, call.as_ref())?;
+    let destination = select_destination(routed, llm, call.as_ref())?;
     let is_chat = is_chat_path(routed.path.counted());
     // Some servers ignore the case of a name, so it must not select other rules or counters.
     let model = call.as_ref().and_then(|call| call.model.as_deref());
-    let folded = model.map(str::to_ascii_lowercase);
-    let mut identified = identified;
-    identified.model = folded.as_deref();
-    let mut target = dispatch(identified, destination, report).await?;
+    let lowercase = model.map(str::to_ascii_lowercase);
+    let mut authed = authed;
+    authed.model = lowercase.as_deref();
+    let mut target = dispatch(authed, destination, report).await?;
 
     let mut edit = None;
-    match (&mut report.bill.meter, &call) {
+    match (&mut report.limits.meter, &call) {
         // Without a body, a request can only list models, or read a response that was already charged.
-        (Some(meter), None) => meter.settle(Ending::Unserved),
+        (Some(meter), None) => meter.settle(ExchangeEnd::NotServed),
         (Some(meter), Some(call)) => {
-            let may_ask = llm.includes_usage && (is_chat || is_chat_path(target.path.path()));
-            edit = call.usage_edit.as_ref().filter(|_| may_ask);
-            meter.expect(model.unwrap_or_default(), target.path.path(), edit.is_some());
+            let may_request_usage = llm.includes_usage && (is_chat || is_chat_path(target.path.path()));
+            edit = call.usage_edit.as_ref().filter(|_| may_request_usage);
+            meter.record_request(model.unwrap_or_default(), target.path.path(), edit.is_some());
         }
         (None, _) => {}
     }
     match edit {
-        Some(Edit { range, text }) => {
+        Some(BodyEdit { range, text }) => {
             buffered.fill([
                 bytes.slice(..range.start),
                 Bytes::from(*text),
@@ -82,20 +82,20 @@ pub(crate) async fn admit<'c>(
 
 /// Returns the body for the upstream, and describes it in `headers`.
 #[cold]
-pub(crate) fn forwarded_body(body: &Rc<Buffered>, headers: &mut HeaderMap) -> Inbound {
+pub(crate) fn forwarded_body(body: &Rc<BufferedBody>, headers: &mut HeaderMap) -> InboundBody {
     let length = body.size_hint().lower();
     if length == 0 {
-        return Inbound::Message(MessageBody::default());
+        return InboundBody::Http1(Http1Body::default());
     }
     headers.remove(TRANSFER_ENCODING);
     headers.insert(CONTENT_LENGTH, length.into());
     // With another type or charset, the provider could find other values in the same bytes.
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Inbound::Message(MessageBody::new(Rc::clone(body) as _))
+    InboundBody::Http1(Http1Body::new(Rc::clone(body) as _))
 }
 
-async fn read(routed: &Routed<'_, '_>, inbound: Inbound) -> Result<(Buffered, Bytes), Refusal> {
-    let (received, headers) = (routed.received, routed.request.headers());
+async fn read_body(routed: &RoutedRequest<'_, '_>, inbound: InboundBody) -> Result<(BufferedBody, Bytes), Rejection> {
+    let (context, headers) = (routed.context, routed.request.headers());
     let mut codings = headers.get_all(CONTENT_ENCODING).iter();
     if !inbound.is_end_stream() && codings.any(|coding| !coding.as_bytes().eq_ignore_ascii_case(b"identity"))
     {
@@ -106,45 +106,45 @@ async fn read(routed: &Routed<'_, '_>, inbound: Inbound) -> Result<(Buffered, By
     let bytes_max = BODY_BYTES_MAX
         .min(routed.route.body_bytes_max().unwrap_or(u64::MAX))
         .min(
-            received
+            context
                 .shared()
                 .config()
                 .proxy
                 .body_bytes_max
                 .unwrap_or(u64::MAX),
         )
-        .min(received.connection.worker().memory().waiting_bytes_max());
-    match Buffered::read(inbound, received.connection, bytes_max).await {
-        Ok(read) => read.ok_or_else(|| received.reject_for_memory()),
-        Err(BodyError::TooLarge) => Err(Refusal::Llm(
+        .min(context.connection.worker().memory().waiting_bytes_max());
+    match BufferedBody::read(inbound, context.connection, bytes_max).await {
+        Ok(read) => read.ok_or_else(|| context.reject_for_memory()),
+        Err(BodyError::TooLarge) => Err(Rejection::Llm(
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("the request body exceeds {bytes_max} bytes").into(),
         )),
-        Err(BodyError::TooSlow) => Err(Refusal::Strict(Violation::BodyTooSlow)),
+        Err(BodyError::TooSlow) => Err(Rejection::Protocol(Violation::BodyTooSlow)),
         Err(_) => {
-            let violation = received.connection.ledger().broken();
-            Err(violation.map_or(Refusal::Upstream(UpstreamError::ClientGone), Refusal::Strict))
+            let violation = context.connection.io_state().violation();
+            Err(violation.map_or(Rejection::Upstream(UpstreamError::ClientGone), Rejection::Protocol))
         }
     }
 }
 
 /// Chooses the upstream of a request. There is no `call` without a body.
-fn destination<'c>(
-    routed: &Routed<'_, 'c>,
+fn select_destination<'c>(
+    routed: &RoutedRequest<'_, 'c>,
     llm: &LlmRoute,
-    call: Option<&Call>,
-) -> Result<&'c Destination, Refusal> {
+    call: Option<&LlmRequest>,
+) -> Result<&'c Destination, Rejection> {
     let depends_on_model =
-        || llm.lists_models() || routed.route.destinations().any(|to| to.plan.reads_model());
-    if routed.received.is_forward_auth && depends_on_model() {
-        return Err(Refusal::Forbidden(
+        || llm.lists_models() || routed.route.destinations().any(|to| to.charge_plan.reads_model());
+    if routed.context.is_forward_auth && depends_on_model() {
+        return Err(Rejection::Forbidden(
             "this route depends on the model, which forward auth cannot read",
         ));
     }
     let Some(call) = call.filter(|_| depends_on_model()) else {
         let next = routed.next_destination();
         return match llm.lists_models() && next.upstream().is_none() {
-            true => Err(invalid(CallError::NoModel)),
+            true => Err(invalid(LlmRequestError::NoModel)),
             false => Ok(next),
         };
     };
@@ -153,12 +153,12 @@ fn destination<'c>(
             "`{key}` is not supported, because access or limits depend on `model`"
         )));
     }
-    let model = call.model.as_deref().ok_or_else(|| invalid(CallError::NoModel))?;
+    let model = call.model.as_deref().ok_or_else(|| invalid(LlmRequestError::NoModel))?;
     if !llm.lists_models() {
         return Ok(routed.next_destination());
     }
     let unlisted = || {
-        Refusal::Llm(
+        Rejection::Llm(
             StatusCode::FORBIDDEN,
             format!("the model `{model}` is not allowed").into(),
         )
@@ -173,6 +173,6 @@ fn is_chat_path(path: &str) -> bool {
     name.eq_ignore_ascii_case("completions")
 }
 
-fn invalid(message: impl Display) -> Refusal {
-    Refusal::Llm(StatusCode::BAD_REQUEST, message.to_string().into())
+fn invalid(message: impl Display) -> Rejection {
+    Rejection::Llm(StatusCode::BAD_REQUEST, message.to_string().into())
 }

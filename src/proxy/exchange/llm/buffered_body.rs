@@ -12,27 +12,27 @@ use hyper::body::{Body as _, Frame, SizeHint};
 
 use crate::connection::Connection;
 use crate::connection::worker::Worker;
-use crate::protocol::body::{BodyError, BodySource, ClientBody, Inbound};
+use crate::protocol::body::{BodyError, BodySource, ClientBody, InboundBody};
 
 /// A streamed body can buffer this much too, so it needs no allowance.
-const UNCONDITIONAL_BYTES: usize = 128 << 10;
+const ALWAYS_ALLOWED_BYTES: usize = 128 << 10;
 /// The largest frame for the upstream. Its timeouts measure progress in frames.
 const FRAME_BYTES_MAX: usize = 256 << 10;
 
 /// A whole body. It counts toward the node's waiting bodies until it has been forwarded.
-pub(crate) struct Buffered {
+pub(crate) struct BufferedBody {
     parts: RefCell<VecDeque<Bytes>>,
     worker: Rc<Worker>,
     counted_bytes: Cell<usize>,
 }
 
-impl Buffered {
+impl BufferedBody {
     /// Copies `inbound` into one buffer. Returns it and its accounting, or `None` if the memory budget has no room.
     ///
     /// # Errors
     /// The body is incomplete, too slow, or longer than `bytes_max`.
     pub(crate) async fn read(
-        inbound: Inbound,
+        inbound: InboundBody,
         connection: &Connection,
         bytes_max: u64,
     ) -> Result<Option<(Self, Bytes)>, BodyError> {
@@ -56,14 +56,14 @@ impl Buffered {
         while let Some(frame) = body.frame().await {
             let data = frame?.into_data().unwrap_or_default();
             // Without a declared length, each growth would copy the body.
-            let outgrows = bytes.len() + data.len() > bytes.capacity().max(UNCONDITIONAL_BYTES);
+            let outgrows = bytes.len() + data.len() > bytes.capacity().max(ALWAYS_ALLOWED_BYTES);
             if outgrows && bytes.try_reserve_exact(bytes_max as usize - bytes.len()).is_err() {
                 return Ok(None);
             }
             bytes.extend_from_slice(&data);
-            buffered.count(bytes.len());
+            buffered.account_bytes(bytes.len());
             worker.count_step();
-            if bytes.len() > UNCONDITIONAL_BYTES && !worker.memory().has_waiting_allowance() {
+            if bytes.len() > ALWAYS_ALLOWED_BYTES && !worker.memory().has_waiting_allowance() {
                 return Ok(None);
             }
         }
@@ -76,13 +76,13 @@ impl Buffered {
         self.parts.replace(parts.collect());
     }
 
-    fn count(&self, bytes: usize) {
+    fn account_bytes(&self, bytes: usize) {
         let before = self.counted_bytes.replace(bytes);
         self.worker.memory().change_waiting_bytes(before, bytes);
     }
 }
 
-impl BodySource for Buffered {
+impl BodySource for BufferedBody {
     fn poll_frame(&self, _: &mut Context<'_>) -> Poll<io::Result<Option<Frame<Bytes>>>> {
         let mut parts = self.parts.borrow_mut();
         let data = match parts.front_mut() {
@@ -90,7 +90,7 @@ impl BodySource for Buffered {
             _ => parts.pop_front(),
         };
         if parts.is_empty() {
-            self.count(0);
+            self.account_bytes(0);
         }
         Poll::Ready(Ok(data.map(Frame::data)))
     }
@@ -102,8 +102,8 @@ impl BodySource for Buffered {
     fn abandon(&self) {}
 }
 
-impl Drop for Buffered {
+impl Drop for BufferedBody {
     fn drop(&mut self) {
-        self.count(0);
+        self.account_bytes(0);
     }
 }

@@ -14,19 +14,19 @@ use hyper::body::Body as _;
 use super::{forward_auth, validate};
 use crate::client_ip::{X_FORWARDED_FOR, client_ip, single_address};
 use crate::connection::Connection;
-use crate::local_reply::{Audience, Refusal};
-use crate::protocol::body::Inbound;
+use crate::local_reply::{ReplyFormat, Rejection};
+use crate::protocol::body::InboundBody;
 use crate::protocol::headers::hop_by_hop;
-use crate::protocol::headers::sanitize::{drop_untrusted, drop_with_twins};
+use crate::protocol::headers::sanitize::{drop_untrusted, drop_with_aliases};
 use crate::protocol::http1::Violation;
-use crate::state::generation::Plan;
+use crate::state::generation::WorkerConfig;
 use crate::state::shared::ProxyShared;
 
 /// A request whose headers have been received.
-pub(crate) struct Received<'c> {
+pub(crate) struct RequestContext<'c> {
     pub(crate) connection: &'c Rc<Connection>,
     /// The plan that applies for the whole request.
-    pub(crate) plan: &'c Plan,
+    pub(crate) plan: &'c WorkerConfig,
     /// The index of its listener in the plan.
     pub(crate) listener: usize,
     pub(crate) request_id: HeaderValue,
@@ -35,29 +35,29 @@ pub(crate) struct Received<'c> {
     pub(crate) is_head: bool,
     /// Whether it has a body that must be consumed before the connection can read the next request.
     pub(crate) has_body: bool,
-    pub(crate) audience: Audience,
+    pub(crate) audience: ReplyFormat,
     /// Whether it is the subrequest of another proxy, which does the forwarding.
     pub(crate) is_forward_auth: bool,
     /// The reason why such a subrequest is invalid, until [`Self::check`] returns it.
-    invalid: Cell<Option<Box<Refusal>>>,
+    forward_auth_error: Cell<Option<Box<Rejection>>>,
     /// The client address, if the socket alone does not determine it. Computed on first use.
     client: OnceCell<IpAddr>,
     /// Set by [`Self::check`].
     host: OnceCell<HeaderValue>,
 }
 
-impl<'c> Received<'c> {
+impl<'c> RequestContext<'c> {
     /// Removes untrusted headers from `request`, and records its state. `plan` is the connection's current plan.
     pub(crate) fn new(
         connection: &'c Rc<Connection>,
-        plan: &'c Plan,
-        request: &mut Request<Inbound>,
+        plan: &'c WorkerConfig,
+        request: &mut Request<InboundBody>,
     ) -> Self {
         let started = Instant::now();
         let request_id = hop_by_hop::client_request_id(request.headers(), connection.peer())
             .unwrap_or_else(|| connection.worker().new_request_id());
         if connection.may_be_untrusted_proxy.get() {
-            note_forwarding(connection, &plan.shared, request.headers());
+            detect_untrusted_proxy(connection, &plan.shared, request.headers());
         }
         drop_untrusted(request.headers_mut());
         let (config, peer) = (plan.shared.config(), connection.peer());
@@ -65,25 +65,25 @@ impl<'c> Received<'c> {
             .downstream
             .address_header
             .as_ref()
-            .filter(|_| !peer.trusted)
+            .filter(|_| !peer.is_trusted)
         {
-            drop_with_twins(request.headers_mut(), name.as_str());
+            drop_with_aliases(request.headers_mut(), name.as_str());
         }
         let is_head = request.method() == Method::HEAD;
-        let listener = connection.entrance().place();
+        let listener = connection.listener().index();
         let is_forward_auth = config.downstream.forward_auth.contains(&listener);
-        let (mut audience, mut invalid) = (Audience::new(request.headers(), is_head), None);
+        let (mut audience, mut invalid) = (ReplyFormat::new(request.headers(), is_head), None);
         if is_forward_auth {
             // A gRPC error has the status 200, which the proxy would take for an admission.
             audience.is_grpc = false;
-            invalid = forward_auth::restore(request, peer, config.client_ip_header())
+            invalid = forward_auth::restore_original(request, peer, config.client_ip_header())
                 .err()
                 .map(Box::new);
         }
         Self {
             listener,
             is_forward_auth,
-            invalid: Cell::new(invalid),
+            forward_auth_error: Cell::new(invalid),
             connection,
             plan,
             request_id,
@@ -105,13 +105,13 @@ impl<'c> Received<'c> {
     ///
     /// # Errors
     /// The request is invalid.
-    pub(crate) fn check(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
         // Set by the HTTP/1 connection for a request that it could not parse.
         if let Some(violation) = request.extensions().get::<Violation>() {
-            return Err(Refusal::Strict(*violation));
+            return Err(Rejection::Protocol(*violation));
         }
-        if let Some(refusal) = self.invalid.take() {
-            return Err(*refusal);
+        if let Some(rejection) = self.forward_auth_error.take() {
+            return Err(*rejection);
         }
         if let Some(host) = validate::check(request, &self.shared().config().proxy)? {
             self.host.get_or_init(|| host);
@@ -128,23 +128,23 @@ impl<'c> Received<'c> {
     ///
     /// # Errors
     /// The node is near its budget.
-    pub(crate) fn check_memory(&self, request: &Request<Inbound>) -> Result<(), Refusal> {
+    pub(crate) fn check_memory(&self, request: &Request<InboundBody>) -> Result<(), Rejection> {
         let worker = self.connection.worker();
-        if worker.is_overloaded(|| hop_by_hop::wanted_tunnel(request).is_some()) {
+        if worker.is_overloaded(|| hop_by_hop::requested_upgrade(request).is_some()) {
             return Err(self.reject_for_memory());
         }
         Ok(())
     }
 
-    pub(crate) fn reject_for_memory(&self) -> Refusal {
+    pub(crate) fn reject_for_memory(&self) -> Rejection {
         self.connection.worker().shard().memory_rejected.add(1);
-        Refusal::Overloaded
+        Rejection::Overloaded
     }
 
     /// Returns the client address of a request with `headers`.
     pub(crate) fn client_ip(&self, headers: &HeaderMap) -> IpAddr {
         let peer = self.connection.peer();
-        if !peer.trusted {
+        if !peer.is_trusted {
             return peer.address;
         }
         let config = self.shared().config();
@@ -156,7 +156,7 @@ impl<'c> Received<'c> {
                     peer.address,
                     headers,
                     &config.proxy.trusted_proxies,
-                    peer.names_clients,
+                    peer.client_ip_header,
                 ),
             })
     }
@@ -164,11 +164,11 @@ impl<'c> Received<'c> {
 
 /// Collects evidence of an untrusted proxy. A proxy adds its header to every request, so other connections are checked once.
 #[cold]
-fn note_forwarding(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
+fn detect_untrusted_proxy(connection: &Connection, shared: &ProxyShared, headers: &HeaderMap) {
     let (peer, shard) = (connection.peer(), connection.worker().shard());
-    let has = |name: &_| hop_by_hop::has(headers, name);
+    let has = |name: &_| hop_by_hop::has_header(headers, name);
     let single = shared.config().downstream.address_header.as_ref();
-    if peer.trusted || !(has(&X_FORWARDED_FOR) || has(&FORWARDED) || single.is_some_and(has)) {
+    if peer.is_trusted || !(has(&X_FORWARDED_FOR) || has(&FORWARDED) || single.is_some_and(has)) {
         connection.may_be_untrusted_proxy.set(false);
         return shard.direct_connections.add(1);
     }

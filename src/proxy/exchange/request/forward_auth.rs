@@ -7,45 +7,45 @@ use http::header::{ACCESS_CONTROL_REQUEST_METHOD, HOST, MAX_FORWARDS};
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method, Request};
 
-use crate::local_reply::Refusal;
-use crate::protocol::headers::forwarded::Peer;
+use crate::local_reply::Rejection;
+use crate::protocol::headers::forwarded::ClientPeer;
 use crate::protocol::http1::{Violation, target};
 
 /// Replaces the method, target and host of `request` with those in its forwarded headers.
 ///
 /// # Errors
 /// `peer` is not trusted, or does not describe one valid request with a client in `client_ip_header`.
-pub(crate) fn restore<B>(
+pub(crate) fn restore_original<B>(
     request: &mut Request<B>,
-    peer: &Peer,
+    peer: &ClientPeer,
     client_ip_header: &str,
-) -> Result<(), Refusal> {
-    if !peer.trusted {
-        return Err(Refusal::Forbidden(
+) -> Result<(), Rejection> {
+    if !peer.is_trusted {
+        return Err(Rejection::Forbidden(
             "forward auth is only available to `proxy.trusted_proxies`",
         ));
     }
     let headers = request.headers();
     let [Some(method), Some(host), Some(uri)] =
-        ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"].map(|name| sole(headers, name))
+        ["x-forwarded-method", "x-forwarded-host", "x-forwarded-uri"].map(|name| single_header(headers, name))
     else {
-        return Err(Refusal::BadRequest(
+        return Err(Rejection::BadRequest(
             "forward auth requires exactly one X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri header",
         ));
     };
     // Otherwise all clients would count as the proxy.
     if !headers.contains_key(client_ip_header) {
-        return Err(Refusal::BadRequest(
+        return Err(Rejection::BadRequest(
             "forward auth requires the client address in X-Forwarded-For, or in `proxy.client_ip_header`",
         ));
     }
     let method = Method::from_bytes(method.as_bytes())
-        .map_err(|_| Refusal::BadRequest("invalid X-Forwarded-Method header"))?;
+        .map_err(|_| Rejection::BadRequest("invalid X-Forwarded-Method header"))?;
     let encoded = target::encoded(uri.as_bytes());
     let uri = encoded.as_deref().unwrap_or(uri.as_bytes());
     // Without the method, this rejects `OPTIONS *`.
-    target::check_relative(b"", uri).map_err(Refusal::Strict)?;
-    let uri = PathAndQuery::try_from(uri).map_err(|_| Refusal::Strict(Violation::Target))?;
+    target::check_relative(b"", uri).map_err(Rejection::Protocol)?;
+    let uri = PathAndQuery::try_from(uri).map_err(|_| Rejection::Protocol(Violation::Target))?;
     let host = host.clone();
     (*request.method_mut(), *request.uri_mut()) = (method, uri.into());
     let headers = request.headers_mut();
@@ -56,7 +56,7 @@ pub(crate) fn restore<B>(
     Ok(())
 }
 
-fn sole<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h HeaderValue> {
+fn single_header<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h HeaderValue> {
     let mut values = headers.get_all(name).iter();
     values.next().filter(|_| values.next().is_none())
 }

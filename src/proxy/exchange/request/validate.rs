@@ -6,7 +6,7 @@ use http::{Method, Request, Version};
 use hyper::body::Body;
 use weir_config::ProxyConfig;
 
-use crate::local_reply::Refusal;
+use crate::local_reply::Rejection;
 use crate::protocol::headers::{expect, hop_by_hop};
 use crate::protocol::http1::{Violation, authority_is_valid, target};
 
@@ -18,12 +18,12 @@ use crate::protocol::http1::{Violation, authority_is_valid, target};
 pub(crate) fn check<B: Body>(
     request: &Request<B>,
     config: &ProxyConfig,
-) -> Result<Option<HeaderValue>, Refusal> {
+) -> Result<Option<HeaderValue>, Rejection> {
     if matches!(*request.method(), Method::CONNECT | Method::TRACE) {
-        return Err(Refusal::MethodNotAllowed);
+        return Err(Rejection::MethodNotAllowed);
     }
-    if has_too_many(request.headers(), config.headers_max) {
-        return Err(Refusal::TooManyHeaders);
+    if has_too_many_headers(request.headers(), config.headers_max) {
+        return Err(Rejection::TooManyHeaders);
     }
     // Over HTTP/1 the scanner has measured the whole line.
     let target = request
@@ -31,29 +31,29 @@ pub(crate) fn check<B: Body>(
         .path_and_query()
         .map_or(0, |target| target.as_str().len());
     if target > config.request_line_bytes_max {
-        return Err(Refusal::Strict(Violation::TargetTooLong));
+        return Err(Rejection::Protocol(Violation::TargetTooLong));
     }
-    if request.version() == Version::HTTP_2 && list_size(request.headers()) > config.header_bytes_max {
-        return Err(Refusal::Strict(Violation::HeadTooLarge));
+    if request.version() == Version::HTTP_2 && header_list_size(request.headers()) > config.header_bytes_max {
+        return Err(Rejection::Protocol(Violation::HeadTooLarge));
     }
     if !hop_by_hop::transfer_coding_is_known(request.headers()) {
-        return Err(Refusal::TransferCoding);
+        return Err(Rejection::UnsupportedCoding);
     }
     check_target(request)?;
     check_expectation(request)?;
     let max = config.body_bytes_max.unwrap_or(u64::MAX);
     if request.body().size_hint().lower() > max {
-        return Err(Refusal::Strict(Violation::BodyTooLarge));
+        return Err(Rejection::Protocol(Violation::BodyTooLarge));
     }
     let is_websocket =
-        || hop_by_hop::wanted_tunnel(request).is_some_and(|wanted| hop_by_hop::is_websocket(&wanted));
+        || hop_by_hop::requested_upgrade(request).is_some_and(|wanted| hop_by_hop::is_websocket(&wanted));
     if !request.body().is_end_stream() && is_websocket() {
-        return Err(Refusal::BadRequest("WebSocket handshake must not have a body"));
+        return Err(Rejection::BadRequest("WebSocket handshake must not have a body"));
     }
     let host = requested_host(request)?;
     let is_last_hop = || request.method() == Method::OPTIONS && hop_by_hop::is_at_last_hop(request.headers());
     if request.uri().path() == "*" || is_last_hop() {
-        return Err(Refusal::ServerOptions);
+        return Err(Rejection::ServerOptions);
     }
     Ok(host)
 }
@@ -86,13 +86,13 @@ pub(crate) fn is_malformed<B>(request: &Request<B>) -> bool {
 
 /// Whether there are more fields than `max`. Browsers have one for each cookie over HTTP/2, which are one over HTTP/1 (RFC 9113
 /// §8.2.3), and count as such.
-fn has_too_many(headers: &HeaderMap, max: usize) -> bool {
+fn has_too_many_headers(headers: &HeaderMap, max: usize) -> bool {
     let more_cookies = || headers.get_all(header::COOKIE).iter().skip(1).count();
     headers.len() > max && headers.len() - more_cookies() > max
 }
 
 /// How large a peer takes a list of fields for (RFC 9113 §6.5.2). The target is not in it: it has a bound of its own.
-fn list_size(headers: &HeaderMap) -> usize {
+fn header_list_size(headers: &HeaderMap) -> usize {
     const OVERHEAD: usize = 32;
     let sizes = headers
         .iter()
@@ -101,35 +101,35 @@ fn list_size(headers: &HeaderMap) -> usize {
 }
 
 /// Over HTTP/1 the scanner has looked at the target.
-fn check_target<B>(request: &Request<B>) -> Result<(), Refusal> {
+fn check_target<B>(request: &Request<B>) -> Result<(), Rejection> {
     if request.version() != Version::HTTP_2 {
         return Ok(());
     }
     let target = request.uri().path_and_query().map_or("", PathAndQuery::as_str);
-    target::check_relative(request.method().as_str().as_bytes(), target.as_bytes()).map_err(Refusal::Strict)
+    target::check_relative(request.method().as_str().as_bytes(), target.as_bytes()).map_err(Rejection::Protocol)
 }
 
 /// Nothing else than `100-continue` is known, and HTTP/1.0 does not have the field (RFC 9110 §10.1.1).
-fn check_expectation<B>(request: &Request<B>) -> Result<(), Refusal> {
-    if request.version() > Version::HTTP_10 && expect::is_unknown(request.headers()) {
-        return Err(Refusal::Expectation);
+fn check_expectation<B>(request: &Request<B>) -> Result<(), Rejection> {
+    if request.version() > Version::HTTP_10 && expect::has_unsupported(request.headers()) {
+        return Err(Rejection::ExpectationFailed);
     }
     Ok(())
 }
 
-fn requested_host<B>(request: &Request<B>) -> Result<Option<HeaderValue>, Refusal> {
-    let field = only_host(request.headers())?;
+fn requested_host<B>(request: &Request<B>) -> Result<Option<HeaderValue>, Rejection> {
+    let field = single_host(request.headers())?;
     if field.is_none() && request.version() == Version::HTTP_11 {
-        return Err(Refusal::BadRequest("missing Host header"));
+        return Err(Rejection::BadRequest("missing Host header"));
     }
-    let invalid = Refusal::Strict(Violation::Authority);
+    let invalid = Rejection::Protocol(Violation::Authority);
     if field.is_some_and(|field| !authority_is_valid(field.as_bytes())) {
         return Err(invalid);
     }
     let Some(authority) = request.uri().authority() else {
-        let may_name_none = request.version() == Version::HTTP_10;
+        let is_optional = request.version() == Version::HTTP_10;
         return match field {
-            None if !may_name_none => Err(invalid),
+            None if !is_optional => Err(invalid),
             field => Ok(field.cloned()),
         };
     };
@@ -140,11 +140,11 @@ fn requested_host<B>(request: &Request<B>) -> Result<Option<HeaderValue>, Refusa
     HeaderValue::from_bytes(authority).map(Some).map_err(|_| invalid)
 }
 
-fn only_host(headers: &HeaderMap) -> Result<Option<&HeaderValue>, Refusal> {
+fn single_host(headers: &HeaderMap) -> Result<Option<&HeaderValue>, Rejection> {
     let mut fields = headers.get_all(header::HOST).iter();
     let first = fields.next();
     if fields.next().is_some() {
-        return Err(Refusal::BadRequest("multiple Host headers"));
+        return Err(Rejection::BadRequest("multiple Host headers"));
     }
     Ok(first)
 }

@@ -9,109 +9,109 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use thiserror::Error;
 
-use super::usage_drain::Tail;
-use crate::connection::InFlight;
-use crate::protocol::body::Progress;
-use crate::protocol::headers::sanitize::drop_unfit_trailers;
-use crate::protocol::headers::writer::Lines;
-use crate::rate_limit::metering::{Ending, Estimate, Meter};
-use crate::telemetry::access_log::Entry;
+use super::usage_drain::UsageDrain;
+use crate::connection::RequestGuard;
+use crate::protocol::body::BodyProgress;
+use crate::protocol::headers::sanitize::drop_forbidden_trailers;
+use crate::protocol::headers::writer::HeaderLines;
+use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
+use crate::telemetry::access_log::AccessEntry;
 use crate::telemetry::metrics::UpstreamFailure;
-use crate::upstream::{Answer, Content, Fault, Lease, Overdue, Watch};
+use crate::upstream::{UpstreamResponse, UpstreamBody, TransportError, Lease, BodyTimeoutError, BodyTimer};
 
 /// The body of a response as it goes to the client. The request is in flight until it is dropped.
 pub(crate) struct ResponseBody {
     /// Fields of the head that are not in its map; none over HTTP/2.
-    pub(crate) lines: Lines,
-    source: Source,
-    in_flight: InFlight,
-    entry: Option<Box<Entry>>,
+    pub(crate) lines: HeaderLines,
+    source: ResponseSource,
+    in_flight: RequestGuard,
+    log_entry: Option<Box<AccessEntry>>,
     /// Reads the token usage, under a rule with `hits.usage`.
     pub(crate) meter: Option<Box<Meter>>,
     /// A part was handed on, and waits for the client until the next is asked for.
     is_waiting: bool,
     /// The body broke off. That is said when what went before it is on its way: h2 drops what it has not written, the
     /// head included, and a client that gets nothing at all may take it for a connection that was closed before.
-    broken: Option<ResponseError>,
+    pending_error: Option<ResponseError>,
 }
 
 /// Why the body of a response broke off.
 #[derive(Debug, Error)]
 pub(crate) enum ResponseError {
     #[error("{0}")]
-    Upstream(#[from] Fault),
+    Upstream(#[from] TransportError),
     #[error(transparent)]
-    Overdue(#[from] Overdue),
+    Timeout(#[from] BodyTimeoutError),
 }
 
-type Polled = Poll<Option<Result<Frame<Bytes>, ResponseError>>>;
+type FramePoll = Poll<Option<Result<Frame<Bytes>, ResponseError>>>;
 
-pub(crate) enum Source {
+pub(crate) enum ResponseSource {
     /// Weir's own words; `None` once they are sent.
-    Text(Option<Bytes>),
+    Local(Option<Bytes>),
     /// The upstream's body, and the connection that it comes from.
-    Upstream(Content, Option<Lease>, Watch),
+    Upstream(UpstreamBody, Option<Lease>, BodyTimer),
 }
 
 impl ResponseBody {
     /// Weir's own words; may be empty.
-    pub(crate) fn text(text: Bytes, in_flight: InFlight) -> Self {
-        let source = Source::Text(Some(text).filter(|text| !text.is_empty()));
+    pub(crate) fn local(text: Bytes, in_flight: RequestGuard) -> Self {
+        let source = ResponseSource::Local(Some(text).filter(|text| !text.is_empty()));
         Self::new(source, in_flight)
     }
 
     /// The body of an upstream's response. `lease` goes back to its pool when the body has ended, and is
     /// closed if it is dropped before, or if the upstream takes longer than it may.
-    pub(crate) fn upstream(content: Content, lease: Lease, in_flight: InFlight) -> Self {
-        let watch = lease.watch();
-        let mut source = Source::Upstream(content, Some(lease), watch);
+    pub(crate) fn upstream(content: UpstreamBody, lease: Lease, in_flight: RequestGuard) -> Self {
+        let watch = lease.body_timer();
+        let mut source = ResponseSource::Upstream(content, Some(lease), watch);
         source.release_if_ended();
         Self::new(source, in_flight)
     }
 
-    fn new(source: Source, in_flight: InFlight) -> Self {
+    fn new(source: ResponseSource, in_flight: RequestGuard) -> Self {
         Self {
-            lines: Lines::new(),
+            lines: HeaderLines::new(),
             source,
             in_flight,
-            entry: None,
+            log_entry: None,
             meter: None,
             is_waiting: false,
-            broken: None,
+            pending_error: None,
         }
     }
 
-    /// Has `entry` count what is sent, and end with this body.
-    pub(crate) fn log(&mut self, mut entry: Box<Entry>) {
+    /// Has `log_entry` count what is sent, and end with this body.
+    pub(crate) fn set_log_entry(&mut self, mut entry: Box<AccessEntry>) {
         if self.source.is_end_stream() {
             entry.complete();
         }
-        self.entry = Some(entry);
+        self.log_entry = Some(entry);
     }
 
     /// Reports that the client has the whole response according to its framing. An HTTP/2 upstream may end its stream only
     /// afterward, and dropping the body now would cancel that stream.
     pub(crate) fn finish(&mut self) {
-        if let Some(entry) = &mut self.entry {
+        if let Some(entry) = &mut self.log_entry {
             entry.complete();
         }
         if let Some(meter) = &mut self.meter {
-            meter.settle(Ending::Complete);
+            meter.settle(ExchangeEnd::Complete);
         }
-        if matches!(self.source, Source::Upstream(_, Some(_), _)) {
-            let source = std::mem::replace(&mut self.source, Source::Text(None));
+        if matches!(self.source, ResponseSource::Upstream(_, Some(_), _)) {
+            let source = std::mem::replace(&mut self.source, ResponseSource::Local(None));
             tokio::task::spawn_local(source.discard());
         }
     }
 
     /// Has the access log know what is `polled`.
-    fn note(&mut self, polled: &Polled) {
-        let Some(entry) = &mut self.entry else {
+    fn log_frame(&mut self, polled: &FramePoll) {
+        let Some(entry) = &mut self.log_entry else {
             return;
         };
         match polled {
             Poll::Ready(Some(Ok(frame))) => {
-                entry.sent(frame.data_ref().map_or(0, Bytes::len));
+                entry.add_bytes(frame.data_ref().map_or(0, Bytes::len));
                 if self.source.is_end_stream() || frame.is_trailers() {
                     entry.complete();
                 }
@@ -123,13 +123,13 @@ impl ResponseBody {
 
     /// Passes what was `polled` to the meter, and replaces it by what the client receives.
     #[inline(never)]
-    fn measure(&mut self, polled: &mut Polled, cx: &Context<'_>) {
+    fn meter_frame(&mut self, polled: &mut FramePoll, cx: &Context<'_>) {
         let (Some(meter), Poll::Ready(frame)) = (&mut self.meter, &*polled) else {
             return;
         };
         let ending = ending(&self.source, frame.as_ref());
         let data = frame.iter().flatten().find_map(Frame::data_ref);
-        let filtered = meter.scan(data.map_or(&[], |data| data), ending == Some(Ending::Complete));
+        let filtered = meter.scan(data.map_or(&[], |data| data), ending == Some(ExchangeEnd::Complete));
         ending.into_iter().for_each(|ending| meter.settle(ending));
         match filtered {
             Some(bytes) if !bytes.is_empty() => *polled = Poll::Ready(Some(Ok(Frame::data(bytes)))),
@@ -148,20 +148,20 @@ impl ResponseBody {
         let Some(meter) = self.meter.take() else {
             return;
         };
-        let tail = Tail {
-            source: std::mem::replace(&mut self.source, Source::Text(None)),
+        let drain = UsageDrain {
+            source: std::mem::replace(&mut self.source, ResponseSource::Local(None)),
             meter,
-            entry: self.entry.take(),
+            log_entry: self.log_entry.take(),
             _slots: std::mem::take(&mut self.in_flight.slots),
         };
-        tail.close();
+        drain.close();
     }
 
     /// Has the connection know whether a part of this waits for the client.
-    fn wait(&mut self, is_waiting: bool) {
+    fn set_waiting(&mut self, is_waiting: bool) {
         if self.is_waiting != is_waiting {
             self.is_waiting = is_waiting;
-            self.in_flight.connection().body_waits(is_waiting);
+            self.in_flight.connection().set_body_waiting(is_waiting);
         }
     }
 }
@@ -170,44 +170,44 @@ impl Body for ResponseBody {
     type Data = Bytes;
     type Error = ResponseError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Polled {
-        self.wait(false);
-        if let Some(error) = self.broken.take() {
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> FramePoll {
+        self.set_waiting(false);
+        if let Some(error) = self.pending_error.take() {
             return Poll::Ready(Some(Err(error)));
         }
         self.in_flight.connection().worker().count_step();
         let mut polled = self.source.poll_frame(cx);
         if self.meter.is_some() {
-            self.measure(&mut polled, cx);
+            self.meter_frame(&mut polled, cx);
         }
-        self.note(&polled);
+        self.log_frame(&polled);
         if let Poll::Ready(Some(Err(error))) = polled {
-            self.broken = Some(error);
+            self.pending_error = Some(error);
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        self.wait(matches!(polled, Poll::Ready(Some(Ok(_)))));
+        self.set_waiting(matches!(polled, Poll::Ready(Some(Ok(_)))));
         polled
     }
 
     fn is_end_stream(&self) -> bool {
-        self.broken.is_none() && self.source.is_end_stream()
+        self.pending_error.is_none() && self.source.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
         match &self.source {
-            Source::Text(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
-            Source::Upstream(..) if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) => {
+            ResponseSource::Local(text) => SizeHint::with_exact(text.as_ref().map_or(0, |text| text.len() as u64)),
+            ResponseSource::Upstream(..) if self.meter.as_ref().is_some_and(|meter| meter.removes_usage()) => {
                 SizeHint::new()
             }
-            Source::Upstream(content, ..) => content.size_hint(),
+            ResponseSource::Upstream(content, ..) => content.size_hint(),
         }
     }
 }
 
 impl Drop for ResponseBody {
     fn drop(&mut self) {
-        self.wait(false);
+        self.set_waiting(false);
         if self.meter.is_some() {
             self.close_meter();
         }
@@ -215,26 +215,26 @@ impl Drop for ResponseBody {
 }
 
 /// Returns how the response has ended, if `frame` is the last of `source`.
-pub(crate) fn ending(source: &Source, frame: Option<&Result<Frame<Bytes>, ResponseError>>) -> Option<Ending> {
+pub(crate) fn ending(source: &ResponseSource, frame: Option<&Result<Frame<Bytes>, ResponseError>>) -> Option<ExchangeEnd> {
     match frame {
         Some(Ok(frame)) if !source.is_end_stream() && !frame.is_trailers() => None,
-        Some(Ok(_)) | None => Some(Ending::Complete),
-        Some(Err(ResponseError::Overdue(_))) => Some(Ending::Interrupted(Estimate::Timeout)),
-        Some(Err(ResponseError::Upstream(_))) => Some(Ending::Interrupted(Estimate::Aborted)),
+        Some(Ok(_)) | None => Some(ExchangeEnd::Complete),
+        Some(Err(ResponseError::Timeout(_))) => Some(ExchangeEnd::Interrupted(Estimate::Timeout)),
+        Some(Err(ResponseError::Upstream(_))) => Some(ExchangeEnd::Interrupted(Estimate::Aborted)),
     }
 }
 
-impl Source {
+impl ResponseSource {
     pub(crate) fn is_end_stream(&self) -> bool {
         match self {
-            Self::Text(text) => text.is_none(),
+            Self::Local(text) => text.is_none(),
             Self::Upstream(content, ..) => content.is_end_stream(),
         }
     }
 
-    /// Reads to the end, unless more than [`UNWANTED_BYTES_MAX`] remain.
+    /// Reads to the end, unless more than [`DISCARD_BYTES_MAX`] remain.
     async fn discard(mut self) {
-        let mut left = UNWANTED_BYTES_MAX;
+        let mut left = DISCARD_BYTES_MAX;
         while let Some(Ok(frame)) = poll_fn(|cx| self.poll_frame(cx)).await {
             match left.checked_sub(frame.data_ref().map_or(0, Bytes::len)) {
                 Some(rest) => left = rest,
@@ -252,24 +252,24 @@ impl Source {
         }
     }
 
-    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> Polled {
+    pub(crate) fn poll_frame(&mut self, cx: &mut Context<'_>) -> FramePoll {
         let (content, lease, watch) = match self {
-            Self::Text(text) => return Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
+            Self::Local(text) => return Poll::Ready(text.take().map(|text| Ok(Frame::data(text)))),
             Self::Upstream(content, lease, watch) => (content, lease, watch),
         };
         match Pin::new(&mut *content).poll_frame(cx) {
             Poll::Pending => {
-                let request = lease.as_ref().and_then(Lease::request);
-                let overdue = ready!(watch.poll_overdue(request.map_or(0, Progress::frames), cx));
-                fail(lease, UpstreamFailure::BodyTimeout);
-                Poll::Ready(Some(Err(overdue.into())))
+                let request = lease.as_ref().and_then(Lease::upload_progress);
+                let timeout = ready!(watch.poll_timeout(request.map_or(0, BodyProgress::frames), cx));
+                record_failure(lease, UpstreamFailure::BodyTimeout);
+                Poll::Ready(Some(Err(timeout.into())))
             }
             Poll::Ready(Some(Ok(mut frame))) => {
-                watch.moved();
+                watch.record_progress();
                 if let Some(trailers) = frame.trailers_mut() {
                     // Nothing follows them, and nobody may ask.
                     lease.take().into_iter().for_each(Lease::release);
-                    drop_unfit_trailers(trailers);
+                    drop_forbidden_trailers(trailers);
                     if trailers.is_empty() {
                         return Poll::Ready(None);
                     }
@@ -279,7 +279,7 @@ impl Source {
                 Poll::Ready(Some(Ok(frame)))
             }
             Poll::Ready(Some(Err(error))) => {
-                fail(lease, UpstreamFailure::Body);
+                record_failure(lease, UpstreamFailure::Body);
                 Poll::Ready(Some(Err(error.into())))
             }
             Poll::Ready(None) => {
@@ -291,29 +291,29 @@ impl Source {
 }
 
 /// Most that is read of an answer which nobody wants: less than a new connection costs.
-const UNWANTED_BYTES_MAX: usize = 64 * 1024;
+const DISCARD_BYTES_MAX: usize = 64 * 1024;
 
 /// Reads an answer that nobody wants to its end, so that its connection can be used again; a long one ends with it.
-pub(crate) async fn discard(Answer { response, lease }: Answer) {
-    let watch = lease.watch();
-    let mut source = Source::Upstream(response.into_body(), Some(lease), watch);
+pub(crate) async fn discard(UpstreamResponse { response, lease }: UpstreamResponse) {
+    let watch = lease.body_timer();
+    let mut source = ResponseSource::Upstream(response.into_body(), Some(lease), watch);
     source.release_if_ended();
     source.discard().await;
 }
 
 /// Closes the connection of a response that broke off or stood still, and counts that, unless it is the client's
 /// doing: it cannot have a server left out.
-fn fail(lease: &mut Option<Lease>, failure: UpstreamFailure) {
+fn record_failure(lease: &mut Option<Lease>, failure: UpstreamFailure) {
     let Some(lease) = lease.take() else {
         return;
     };
-    let request = lease.request();
-    if request.is_some_and(Progress::is_broken) {
+    let request = lease.upload_progress();
+    if request.is_some_and(BodyProgress::is_client_error) {
         return;
     }
-    let waits = failure == UpstreamFailure::BodyTimeout && request.is_some_and(Progress::waits_for_client);
+    let waits = failure == UpstreamFailure::BodyTimeout && request.is_some_and(BodyProgress::waits_for_client);
     if !waits {
-        lease.failed();
+        lease.record_failure();
     }
-    lease.count(failure);
+    lease.count_failure(failure);
 }

@@ -6,46 +6,46 @@ use http::header::{HeaderMap, HeaderValue};
 use http::{Response, StatusCode};
 
 use super::body::ResponseBody;
-use crate::local_reply::Refusal;
-use crate::route::OwnAnswer;
-use crate::upstream::Answer;
+use crate::local_reply::Rejection;
+use crate::route::DirectResponse;
+use crate::upstream::UpstreamResponse;
 
 /// What Weir answers itself.
-pub(crate) enum OwnReply {
+pub(crate) enum LocalReply {
     /// A redirect, a fixed response or what a browser asks about a route. Boxed, since most requests get none.
-    Route(Box<OwnAnswer>),
-    Refusal(Refusal),
+    Route(Box<DirectResponse>),
+    Rejection(Rejection),
 }
 
-impl From<Refusal> for OwnReply {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refusal(refusal)
+impl From<Rejection> for LocalReply {
+    fn from(rejection: Rejection) -> Self {
+        Self::Rejection(rejection)
     }
 }
 
 /// A request with its response.
-pub(crate) struct Answered {
+pub(crate) struct ClientResponse {
     pub(crate) response: Response<ResponseBody>,
-    pub(crate) said: Said,
+    pub(crate) origin: ResponseOrigin,
     /// When there was something to answer.
-    pub(crate) at: Instant,
+    pub(crate) ready_at: Instant,
 }
 
 /// Whose words a response are.
-pub(crate) enum Said {
-    Upstream(Times),
+pub(crate) enum ResponseOrigin {
+    Upstream(UpstreamTimes),
     /// A redirect or a fixed response.
     Route,
     /// gRPC tells it by a 200.
-    Weir(Refusal),
+    Rejection(Rejection),
 }
 
-impl Answered {
+impl ClientResponse {
     /// What the response says in HTTP, also where it is told in another way.
     pub(crate) fn status(&self) -> StatusCode {
-        match &self.said {
-            Said::Weir(refusal) => refusal.status(),
-            Said::Upstream(_) | Said::Route => self.response.status(),
+        match &self.origin {
+            ResponseOrigin::Rejection(rejection) => rejection.status(),
+            ResponseOrigin::Upstream(_) | ResponseOrigin::Route => self.response.status(),
         }
     }
 
@@ -55,16 +55,16 @@ impl Answered {
 }
 
 /// What came back from an upstream.
-pub(crate) struct Passed {
-    pub(crate) answer: Answer,
+pub(crate) struct ForwardedResponse {
+    pub(crate) reply: UpstreamResponse,
     /// The protocols that the client wants a tunnel for, where the upstream has agreed to one.
-    pub(crate) switch: Option<HeaderValue>,
-    pub(crate) times: Times,
+    pub(crate) upgrade: Option<HeaderValue>,
+    pub(crate) times: UpstreamTimes,
 }
 
 /// When an upstream was asked, and when it answered.
 #[derive(Clone, Copy)]
-pub(crate) struct Times {
-    pub(crate) asked: Instant,
-    pub(crate) answered: Instant,
+pub(crate) struct UpstreamTimes {
+    pub(crate) sent_at: Instant,
+    pub(crate) received_at: Instant,
 }

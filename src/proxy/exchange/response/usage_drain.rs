@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use weir_node::admission::Slots;
 
-use super::body::{Source, ending};
-use crate::rate_limit::metering::{Ending, Estimate, Meter};
-use crate::telemetry::access_log::Entry;
+use super::body::{ResponseSource, ending};
+use crate::rate_limit::metering::{ExchangeEnd, Estimate, Meter};
+use crate::telemetry::access_log::AccessEntry;
 
 /// The wait for the usage once the model has finished. Providers send it within milliseconds, but a proxy may first count tokens.
 const FINISHED_WAIT: Duration = Duration::from_secs(5);
@@ -17,25 +17,25 @@ const FINISHED_WAIT: Duration = Duration::from_secs(5);
 const UNFINISHED_WAIT: Duration = Duration::from_secs(1);
 
 /// An unfinished response. Dropping it cancels the upstream request, and settles and logs the cost.
-pub(crate) struct Tail {
-    pub(crate) source: Source,
+pub(crate) struct UsageDrain {
+    pub(crate) source: ResponseSource,
     pub(crate) meter: Box<Meter>,
-    pub(crate) entry: Option<Box<Entry>>,
+    pub(crate) log_entry: Option<Box<AccessEntry>>,
     /// The request stays under its concurrency limits until its cost is known.
     pub(crate) _slots: Slots,
 }
 
-impl Tail {
+impl UsageDrain {
     /// Reads on in the background if the client may have the whole answer.
     pub(crate) fn close(mut self) {
         if self.source.is_end_stream() {
-            self.meter.settle(Ending::Complete);
+            self.meter.settle(ExchangeEnd::Complete);
         }
         let scanner = self.meter.scanner();
-        let may_have_answer = scanner.is_generated() || scanner.observed().text_bytes > 0;
+        let may_have_answer = scanner.is_generation_done() || scanner.observed().text_bytes > 0;
         // Without a runtime, the node is shutting down.
         if may_have_answer && !self.meter.is_settled() && tokio::runtime::Handle::try_current().is_ok() {
-            let wait = if scanner.is_generated() {
+            let wait = if scanner.is_generation_done() {
                 FINISHED_WAIT
             } else {
                 UNFINISHED_WAIT
@@ -56,17 +56,17 @@ impl Tail {
                 self.meter.settle(ending);
             }
             let scanner = self.meter.scanner();
-            if !scanner.is_generated() && scanner.observed().text_bytes > text_bytes {
+            if !scanner.is_generation_done() && scanner.observed().text_bytes > text_bytes {
                 return;
             }
         }
     }
 }
 
-impl Drop for Tail {
+impl Drop for UsageDrain {
     fn drop(&mut self) {
-        self.meter.settle(Ending::Interrupted(Estimate::Disconnect));
-        if let Some(entry) = &mut self.entry {
+        self.meter.settle(ExchangeEnd::Interrupted(Estimate::Disconnect));
+        if let Some(entry) = &mut self.log_entry {
             self.meter.log(entry);
         }
     }

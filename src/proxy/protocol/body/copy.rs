@@ -11,13 +11,13 @@ const FRAMES_MAX: usize = 1024;
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
 /// Appends `data` to the `kept` frames of a body. Returns false if there are too many.
-pub(crate) fn retain(kept: &mut Vec<Bytes>, data: &Bytes) -> bool {
-    if kept.len() >= FRAMES_MAX {
+pub(crate) fn push_frame(frames: &mut Vec<Bytes>, data: &Bytes) -> bool {
+    if frames.len() >= FRAMES_MAX {
         return false;
     }
     // Most bodies have one frame, which is not worth a copy.
-    let is_shared = kept.is_empty() || data.len() >= SHARED_BYTES_MIN;
-    kept.push(if is_shared {
+    let is_shared = frames.is_empty() || data.len() >= SHARED_BYTES_MIN;
+    frames.push(if is_shared {
         data.clone()
     } else {
         Bytes::copy_from_slice(data)
@@ -27,54 +27,54 @@ pub(crate) fn retain(kept: &mut Vec<Bytes>, data: &Bytes) -> bool {
 
 /// All that a body said.
 #[derive(Default)]
-pub(crate) struct Gathered {
+pub(crate) struct BufferedBody {
     pub(crate) data: Vec<Bytes>,
     pub(crate) trailers: Option<HeaderMap>,
 }
 
 /// Gathers what goes by. Dropped before the end, it hands nothing over.
-pub(crate) struct Copier {
-    gathered: Gathered,
+pub(crate) struct BodyCopier {
+    buffered: BufferedBody,
     /// Bytes that there is room for.
-    left: usize,
+    remaining: usize,
     /// `None` once all was handed over, or there was too much.
-    whole: Option<oneshot::Sender<Gathered>>,
+    sender: Option<oneshot::Sender<BufferedBody>>,
 }
 
-impl Copier {
+impl BodyCopier {
     /// Takes a copy of at most `bytes_max`. What this gives ends with it, or with an error where there is none.
-    pub(crate) fn new(bytes_max: usize) -> (Self, oneshot::Receiver<Gathered>) {
-        let (whole, copy) = oneshot::channel();
+    pub(crate) fn new(bytes_max: usize) -> (Self, oneshot::Receiver<BufferedBody>) {
+        let (sender, copy) = oneshot::channel();
         let copier = Self {
-            gathered: Gathered::default(),
-            left: bytes_max,
-            whole: Some(whole),
+            buffered: BufferedBody::default(),
+            remaining: bytes_max,
+            sender: Some(sender),
         };
         (copier, copy)
     }
 
     /// `frame` goes by.
-    pub(crate) fn pass(&mut self, frame: &Frame<Bytes>) {
+    pub(crate) fn push(&mut self, frame: &Frame<Bytes>) {
         if let Some(trailers) = frame.trailers_ref() {
-            self.gathered.trailers = Some(trailers.clone());
+            self.buffered.trailers = Some(trailers.clone());
         }
-        let Some(data) = frame.data_ref().filter(|_| self.whole.is_some()) else {
+        let Some(data) = frame.data_ref().filter(|_| self.sender.is_some()) else {
             return;
         };
-        match self.left.checked_sub(data.len()) {
-            Some(left) if retain(&mut self.gathered.data, data) => self.left = left,
+        match self.remaining.checked_sub(data.len()) {
+            Some(remaining) if push_frame(&mut self.buffered.data, data) => self.remaining = remaining,
             _ => {
-                self.whole = None;
-                self.gathered = Gathered::default();
+                self.sender = None;
+                self.buffered = BufferedBody::default();
             }
         }
     }
 
     /// Nothing more comes.
-    pub(crate) fn end(&mut self) {
-        if let Some(whole) = self.whole.take() {
+    pub(crate) fn finish(&mut self) {
+        if let Some(sender) = self.sender.take() {
             // Who has gone away wants none.
-            let _ = whole.send(std::mem::take(&mut self.gathered));
+            let _ = sender.send(std::mem::take(&mut self.buffered));
         }
     }
 }

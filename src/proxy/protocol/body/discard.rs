@@ -9,25 +9,25 @@ use std::time::{Duration, Instant};
 use http::{Request, Version};
 use hyper::body::Body;
 
-use super::Inbound;
+use super::InboundBody;
 use super::upload::Uploads;
-use crate::protocol::headers::expect::waits_for_leave;
+use crate::protocol::headers::expect::has_expect_continue;
 use crate::runtime::deferred::{Deferred, done, later};
 
 /// The most bytes discarded to keep an HTTP/1 connection for the next request. Reading them costs less than a new
 /// connection.
 pub(crate) const DISCARDED_BYTES_MAX: u64 = 64 * 1024;
 /// The idle timeout while a client's input is discarded, in any HTTP version. It equals nginx's `lingering_timeout`.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(5);
+pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for discarding input on a connection that is closing, because a shutdown must not wait for rejected
 /// clients. Most clients notice the response at once.
-pub(crate) const LAST_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const CLOSING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Discards the body of a request that Weir answers itself, so that the client can read the response. `uploads` belongs to
 /// the request's connection. An HTTP/1 body is read if it is short and the client is not waiting for `100 Continue`.
 /// Otherwise this returns false, and the connection must be closed after the response (RFC 9112 §9.3). The same transfer
 /// rate limits apply as for any body.
-pub(crate) fn discard(request: Request<Inbound>, uploads: &Uploads) -> Deferred<'static, bool> {
+pub(crate) fn discard(request: Request<InboundBody>, uploads: &Uploads) -> Deferred<'static, bool> {
     let is_http2 = request.version() == Version::HTTP_2;
     let is_discardable = request.body().is_end_stream() || is_short_and_sent_without_continue(&request);
     let mut body = request.into_body();
@@ -49,27 +49,27 @@ pub(crate) fn discard(request: Request<Inbound>, uploads: &Uploads) -> Deferred<
     })
 }
 
-fn is_short_and_sent_without_continue(request: &Request<Inbound>) -> bool {
+fn is_short_and_sent_without_continue(request: &Request<InboundBody>) -> bool {
     let bytes = request.body().size_hint().exact();
     let is_short = bytes.is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX);
-    is_short && !(request.version() == Version::HTTP_11 && waits_for_leave(request.headers()))
+    is_short && !(request.version() == Version::HTTP_11 && has_expect_continue(request.headers()))
 }
 
 /// Discards the rest of an HTTP/2 request body on the worker's thread, for up to `timeout`, or less once its connection
-/// `is_ending`. Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending
+/// `is_closing`. Dropping the body would reset the stream after the response (RFC 9113 §8.1). Clients that are still sending
 /// may treat that as a failure, and some, such as Java's `HttpClient`, then hang.
-pub(crate) fn discard_stream(mut body: Inbound, timeout: Duration, is_ending: Rc<Cell<bool>>) {
+pub(crate) fn discard_stream(mut body: InboundBody, timeout: Duration, is_closing: Rc<Cell<bool>>) {
     // If the runtime has shut down, its connections are already closed.
     if body.is_end_stream() || tokio::runtime::Handle::try_current().is_err() {
         return;
     }
-    body.decline();
+    body.mark_discarded();
     tokio::task::spawn_local(async move {
         let began = Instant::now();
         let reading = async {
-            while !is_ending.get() || began.elapsed() < LAST_PATIENCE {
+            while !is_closing.get() || began.elapsed() < CLOSING_TIMEOUT {
                 let next = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx));
-                let Ok(Some(Ok(_))) = tokio::time::timeout(SILENCE_MAX, next).await else {
+                let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_TIMEOUT, next).await else {
                     return;
                 };
             }

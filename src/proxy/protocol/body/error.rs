@@ -6,9 +6,9 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub(crate) enum BodyError {
     #[error(transparent)]
-    Message(#[from] std::io::Error),
+    Http1(#[from] std::io::Error),
     #[error(transparent)]
-    Stream(#[from] h2::Error),
+    Http2(#[from] h2::Error),
     #[error("request body was taken over by a retry")]
     Superseded,
     #[error("request body too large")]

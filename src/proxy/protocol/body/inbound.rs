@@ -12,15 +12,15 @@ use http::{HeaderMap, StatusCode};
 use hyper::body::{Body, Frame, SizeHint};
 
 use super::error::BodyError;
-use crate::protocol::http2::{Inflow, Reply};
+use crate::protocol::http2::{RecvBody, Responder};
 
 /// What a client sends after the head of its request. A clone reads the same bytes, so only one of them may be read.
 #[derive(Clone)]
-pub(crate) enum Inbound {
+pub(crate) enum InboundBody {
     /// Over HTTP/1.
-    Message(MessageBody),
+    Http1(Http1Body),
     /// Over HTTP/2.
-    Stream(StreamBody),
+    Http2(Http2Body),
 }
 
 /// A connection of HTTP/1, as the body of its request reads it.
@@ -35,9 +35,9 @@ pub(crate) trait BodySource {
 
 /// The body of a request over HTTP/1. It lets go of its connection as it ends: what follows there is of the next request.
 #[derive(Clone, Default)]
-pub(crate) struct MessageBody(Option<Rc<dyn BodySource>>);
+pub(crate) struct Http1Body(Option<Rc<dyn BodySource>>);
 
-impl MessageBody {
+impl Http1Body {
     pub(crate) fn new(source: Rc<dyn BodySource>) -> Self {
         Self(Some(source))
     }
@@ -52,7 +52,7 @@ impl MessageBody {
     }
 }
 
-impl Drop for MessageBody {
+impl Drop for Http1Body {
     fn drop(&mut self) {
         self.0.iter().for_each(|source| source.abandon());
     }
@@ -60,22 +60,22 @@ impl Drop for MessageBody {
 
 /// The body of a request over HTTP/2.
 #[derive(Clone)]
-pub(crate) struct StreamBody {
+pub(crate) struct Http2Body {
     /// `None` if the stream ended with the headers.
-    frames: Option<Inflow>,
-    reply: Arc<Reply>,
+    frames: Option<RecvBody>,
+    responder: Arc<Responder>,
     /// The client waits for 100 Continue.
-    is_awaited: bool,
+    expects_continue: bool,
 }
 
-impl StreamBody {
+impl Http2Body {
     /// A client that waits for 100 Continue gets it when the body is first read and none of it has arrived (RFC 9110
     /// §10.1.1).
-    pub(crate) fn new(frames: Option<Inflow>, reply: &Arc<Reply>, is_awaited: bool) -> Self {
+    pub(crate) fn new(frames: Option<RecvBody>, responder: &Arc<Responder>, expects_continue: bool) -> Self {
         Self {
             frames,
-            reply: Arc::clone(reply),
-            is_awaited,
+            responder: Arc::clone(responder),
+            expects_continue,
         }
     }
 
@@ -84,24 +84,24 @@ impl StreamBody {
             return Poll::Ready(None);
         };
         let polled = frames.poll_frame(cx);
-        if std::mem::take(&mut self.is_awaited) && polled.is_pending() {
-            self.reply.inform(StatusCode::CONTINUE, HeaderMap::new());
+        if std::mem::take(&mut self.expects_continue) && polled.is_pending() {
+            self.responder.send_interim(StatusCode::CONTINUE, HeaderMap::new());
         }
         polled
     }
 }
 
-impl Inbound {
+impl InboundBody {
     /// The body has a stream for itself.
-    pub(crate) fn has_stream(&self) -> bool {
-        matches!(self, Self::Stream(_))
+    pub(crate) fn is_http2(&self) -> bool {
+        matches!(self, Self::Http2(_))
     }
 
     /// By which the client can be answered before there is a response, which only HTTP/2 allows here.
-    pub(crate) fn reply(&self) -> Option<&Arc<Reply>> {
+    pub(crate) fn responder(&self) -> Option<&Arc<Responder>> {
         match self {
-            Self::Message(_) => None,
-            Self::Stream(stream) => Some(&stream.reply),
+            Self::Http1(_) => None,
+            Self::Http2(stream) => Some(&stream.responder),
         }
     }
 
@@ -112,28 +112,28 @@ impl Inbound {
     ) -> impl Future<Output = Option<F::Output>> {
         poll_fn(move |cx| {
             let polled = admission.as_mut().poll(cx).map(Some);
-            if let Self::Stream(stream) = self
+            if let Self::Http2(stream) = self
                 && let Some(frames) = &stream.frames
             {
                 if polled.is_pending() {
                     return frames.poll_evicted(cx).map(|()| None);
                 }
-                frames.protect();
+                frames.disable_eviction();
             }
             polled
         })
     }
 
     /// Nobody wants the body: a client that waits to be told to go on is not told so.
-    pub(crate) fn decline(&mut self) {
-        if let Self::Stream(stream) = self {
-            stream.is_awaited = false;
-            stream.frames.iter().for_each(Inflow::decline);
+    pub(crate) fn mark_discarded(&mut self) {
+        if let Self::Http2(stream) = self {
+            stream.expects_continue = false;
+            stream.frames.iter().for_each(RecvBody::mark_discarded);
         }
     }
 }
 
-impl Body for Inbound {
+impl Body for InboundBody {
     type Data = Bytes;
     type Error = BodyError;
 
@@ -142,28 +142,28 @@ impl Body for Inbound {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         match self.get_mut() {
-            Self::Message(body) => body.poll_frame(cx).map_err(BodyError::from),
-            Self::Stream(stream) => stream.poll_frame(cx).map_err(BodyError::from),
+            Self::Http1(body) => body.poll_frame(cx).map_err(BodyError::from),
+            Self::Http2(stream) => stream.poll_frame(cx).map_err(BodyError::from),
         }
     }
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Self::Message(body) => body.0.is_none(),
-            Self::Stream(stream) => stream.frames.as_ref().is_none_or(Inflow::is_end_stream),
+            Self::Http1(body) => body.0.is_none(),
+            Self::Http2(stream) => stream.frames.as_ref().is_none_or(RecvBody::is_end_stream),
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Message(body) => body
+            Self::Http1(body) => body
                 .0
                 .as_ref()
                 .map_or(SizeHint::with_exact(0), |source| source.size_hint()),
-            Self::Stream(stream) => stream
+            Self::Http2(stream) => stream
                 .frames
                 .as_ref()
-                .map_or(SizeHint::with_exact(0), Inflow::size_hint),
+                .map_or(SizeHint::with_exact(0), RecvBody::size_hint),
         }
     }
 }

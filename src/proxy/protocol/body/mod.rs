@@ -19,10 +19,10 @@ mod replay;
 pub(crate) mod request;
 mod upload;
 
-pub(crate) use discard::{DISCARDED_BYTES_MAX, LAST_PATIENCE, SILENCE_MAX, discard};
+pub(crate) use discard::{DISCARDED_BYTES_MAX, CLOSING_TIMEOUT, LINGER_TIMEOUT, discard};
 pub(crate) use error::BodyError;
-pub(crate) use inbound::{BodySource, Inbound, MessageBody, StreamBody};
-pub(crate) use min_rate::Rate;
-pub(crate) use replay::{Kept, Replay};
-pub(crate) use request::{Progress, RequestBody};
-pub(crate) use upload::{ClientBody, Motion, Uploads};
+pub(crate) use inbound::{BodySource, InboundBody, Http1Body, Http2Body};
+pub(crate) use min_rate::RateCheck;
+pub(crate) use replay::{ReplayBuffer, ReplayBody};
+pub(crate) use request::{BodyProgress, RequestBody};
+pub(crate) use upload::{ClientBody, UploadMonitor, Uploads};

@@ -9,20 +9,20 @@ use bytes::Bytes;
 use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::copy::{Gathered, retain};
+use super::copy::{BufferedBody, push_frame};
 use super::error::BodyError;
 
 /// One sending of a body that may be sent again. Only the last one that was begun goes on.
-pub(crate) struct Replay<B> {
-    kept: Rc<Kept<B>>,
+pub(crate) struct ReplayBody<B> {
+    buffer: Rc<ReplayBuffer<B>>,
     /// Which sending this is.
-    turn: u32,
+    attempt: u32,
     /// Frames of it that went out.
-    sent: usize,
+    frames_sent: usize,
 }
 
 /// The body, and what came of it so far.
-pub(crate) struct Kept<B> {
+pub(crate) struct ReplayBuffer<B> {
     source: RefCell<B>,
     data: RefCell<Vec<Bytes>>,
     trailers: RefCell<Option<HeaderMap>>,
@@ -32,13 +32,13 @@ pub(crate) struct Kept<B> {
     /// More came than may be kept, or nobody would send it again: this is the last sending.
     is_too_large: Cell<bool>,
     is_ended: Cell<bool>,
-    turn: Cell<u32>,
+    attempt: Cell<u32>,
 }
 
-impl<B> Replay<B> {
+impl<B> ReplayBody<B> {
     /// Keeps at most `bytes_max` of `source`.
     pub(crate) fn new(source: B, bytes_max: usize) -> Self {
-        let kept = Kept {
+        let buffer = ReplayBuffer {
             source: RefCell::new(source),
             data: RefCell::default(),
             trailers: RefCell::default(),
@@ -46,46 +46,46 @@ impl<B> Replay<B> {
             bytes_max,
             is_too_large: Cell::new(false),
             is_ended: Cell::new(false),
-            turn: Cell::new(0),
+            attempt: Cell::new(0),
         };
         Self {
-            kept: Rc::new(kept),
-            turn: 0,
-            sent: 0,
+            buffer: Rc::new(buffer),
+            attempt: 0,
+            frames_sent: 0,
         }
     }
 
     /// All of a body that was `gathered`; `ended` has nothing more to say.
-    pub(crate) fn of(ended: B, gathered: Gathered) -> Self {
-        let bytes = gathered.data.iter().map(Bytes::len).sum();
-        let whole = Self::new(ended, bytes);
-        whole.kept.bytes.set(bytes);
-        whole.kept.is_ended.set(true);
-        whole.kept.data.replace(gathered.data);
-        whole.kept.trailers.replace(gathered.trailers);
-        whole
+    pub(crate) fn from_buffered(ended: B, buffered: BufferedBody) -> Self {
+        let bytes = buffered.data.iter().map(Bytes::len).sum();
+        let replay = Self::new(ended, bytes);
+        replay.buffer.bytes.set(bytes);
+        replay.buffer.is_ended.set(true);
+        replay.buffer.data.replace(buffered.data);
+        replay.buffer.trailers.replace(buffered.trailers);
+        replay
     }
 
-    pub(crate) fn kept(&self) -> Rc<Kept<B>> {
-        Rc::clone(&self.kept)
+    pub(crate) fn buffer(&self) -> Rc<ReplayBuffer<B>> {
+        Rc::clone(&self.buffer)
     }
 }
 
-impl<B> Kept<B> {
+impl<B> ReplayBuffer<B> {
     /// Begins to send it again; `None` when it was too large to be kept.
-    pub(crate) fn again(self: &Rc<Self>) -> Option<Replay<B>> {
+    pub(crate) fn replay(self: &Rc<Self>) -> Option<ReplayBody<B>> {
         if self.is_too_large.get() {
             return None;
         }
-        self.turn.set(self.turn.get() + 1);
-        Some(Replay {
-            kept: Rc::clone(self),
-            turn: self.turn.get(),
-            sent: 0,
+        self.attempt.set(self.attempt.get() + 1);
+        Some(ReplayBody {
+            buffer: Rc::clone(self),
+            attempt: self.attempt.get(),
+            frames_sent: 0,
         })
     }
 
-    fn keep(self: &Rc<Self>, frame: &Frame<Bytes>) {
+    fn push(self: &Rc<Self>, frame: &Frame<Bytes>) {
         if let Some(trailers) = frame.trailers_ref() {
             *self.trailers.borrow_mut() = Some(trailers.clone());
             self.is_ended.set(true);
@@ -96,7 +96,7 @@ impl<B> Kept<B> {
         let bytes = self.bytes.get().saturating_add(data.len());
         // Once there is a response, a stream may go on for hours, and only the sending itself holds this.
         let is_wanted = Rc::strong_count(self) > 1;
-        if bytes > self.bytes_max || !is_wanted || !retain(&mut self.data.borrow_mut(), data) {
+        if bytes > self.bytes_max || !is_wanted || !push_frame(&mut self.data.borrow_mut(), data) {
             self.is_too_large.set(true);
             self.data.take();
         } else {
@@ -105,7 +105,7 @@ impl<B> Kept<B> {
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Replay<B>
+impl<B: Body<Data = Bytes> + Unpin> Body for ReplayBody<B>
 where
     B::Error: Into<BodyError>,
 {
@@ -117,34 +117,34 @@ where
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = &mut *self;
-        let kept = &this.kept;
-        if kept.turn.get() != this.turn {
+        let buffer = &this.buffer;
+        if buffer.attempt.get() != this.attempt {
             return Poll::Ready(Some(Err(BodyError::Superseded)));
         }
-        let again = kept.data.borrow().get(this.sent).cloned();
-        if let Some(data) = again {
-            this.sent += 1;
+        let buffered = buffer.data.borrow().get(this.frames_sent).cloned();
+        if let Some(data) = buffered {
+            this.frames_sent += 1;
             return Poll::Ready(Some(Ok(Frame::data(data))));
         }
-        if kept.is_ended.get() {
-            let trailers = kept.trailers.borrow().clone().filter(|_| this.sent != usize::MAX);
-            this.sent = usize::MAX;
+        if buffer.is_ended.get() {
+            let trailers = buffer.trailers.borrow().clone().filter(|_| this.frames_sent != usize::MAX);
+            this.frames_sent = usize::MAX;
             return Poll::Ready(trailers.map(|trailers| Ok(Frame::trailers(trailers))));
         }
-        let polled = Pin::new(&mut *kept.source.borrow_mut()).poll_frame(cx);
+        let polled = Pin::new(&mut *buffer.source.borrow_mut()).poll_frame(cx);
         match polled {
             Poll::Pending => Poll::Pending,
             Poll::Ready(None) => {
-                kept.is_ended.set(true);
+                buffer.is_ended.set(true);
                 Poll::Ready(None)
             }
             Poll::Ready(Some(Err(error))) => Poll::Ready(Some(Err(error.into()))),
             Poll::Ready(Some(Ok(frame))) => {
-                kept.keep(&frame);
-                this.sent = if frame.is_trailers() {
+                buffer.push(&frame);
+                this.frames_sent = if frame.is_trailers() {
                     usize::MAX
                 } else {
-                    this.sent.saturating_add(1)
+                    this.frames_sent.saturating_add(1)
                 };
                 Poll::Ready(Some(Ok(frame)))
             }
@@ -152,16 +152,16 @@ where
     }
 
     fn is_end_stream(&self) -> bool {
-        let kept = &self.kept;
-        let all_sent = self.sent >= kept.data.borrow().len();
-        let has_trailers = kept.trailers.borrow().is_some() && self.sent != usize::MAX;
-        all_sent && !has_trailers && (kept.is_ended.get() || kept.source.borrow().is_end_stream())
+        let buffer = &self.buffer;
+        let all_sent = self.frames_sent >= buffer.data.borrow().len();
+        let has_trailers = buffer.trailers.borrow().is_some() && self.frames_sent != usize::MAX;
+        all_sent && !has_trailers && (buffer.is_ended.get() || buffer.source.borrow().is_end_stream())
     }
 
     fn size_hint(&self) -> SizeHint {
-        let source = self.kept.source.borrow().size_hint();
-        let left = self.kept.data.borrow();
-        let left: usize = left.iter().skip(self.sent).map(Bytes::len).sum();
+        let source = self.buffer.source.borrow().size_hint();
+        let left = self.buffer.data.borrow();
+        let left: usize = left.iter().skip(self.frames_sent).map(Bytes::len).sum();
         let left = left as u64;
         let mut hint = SizeHint::new();
         hint.set_lower(source.lower().saturating_add(left));
@@ -212,7 +212,7 @@ mod tests {
         Pieces(frames.into_iter())
     }
 
-    async fn collected(replay: Replay<Pieces>) -> (Bytes, bool) {
+    async fn collected(replay: ReplayBody<Pieces>) -> (Bytes, bool) {
         let collected = replay.collect().await.unwrap();
         let has_trailer = collected.trailers().is_some();
         (collected.to_bytes(), has_trailer)
@@ -221,12 +221,12 @@ mod tests {
     #[tokio::test]
     async fn a_small_body_goes_out_whole_each_time_however_far_the_first_had_come() {
         for read_first in 0..4 {
-            let mut first = Replay::new(body(&["one", "two"]), 6);
-            let kept = first.kept();
+            let mut first = ReplayBody::new(body(&["one", "two"]), 6);
+            let buffer = first.buffer();
             for _ in 0..read_first {
                 first.frame().await;
             }
-            let second = kept.again().unwrap();
+            let second = buffer.replay().unwrap();
             assert!(matches!(first.frame().await, Some(Err(BodyError::Superseded))));
             assert_eq!(
                 collected(second).await,
@@ -234,7 +234,7 @@ mod tests {
                 "{read_first}"
             );
             assert_eq!(
-                collected(kept.again().unwrap()).await,
+                collected(buffer.replay().unwrap()).await,
                 (Bytes::from("onetwo"), true)
             );
         }
@@ -242,44 +242,44 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_over_the_bound_passes_once() {
-        let first = Replay::new(body(&["one", "two"]), 5);
-        let kept = first.kept();
+        let first = ReplayBody::new(body(&["one", "two"]), 5);
+        let buffer = first.buffer();
         assert_eq!(collected(first).await, (Bytes::from("onetwo"), true));
-        assert!(kept.again().is_none());
+        assert!(buffer.replay().is_none());
     }
 
     #[tokio::test]
     async fn a_body_in_very_many_frames_passes_once() {
         for (frames, is_kept) in [(1024, true), (1025, false)] {
-            let first = Replay::new(body(&vec!["x"; frames]), 64 << 10);
-            let kept = first.kept();
+            let first = ReplayBody::new(body(&vec!["x"; frames]), 64 << 10);
+            let buffer = first.buffer();
             assert_eq!(collected(first).await.0.len(), frames);
-            assert_eq!(kept.again().is_some(), is_kept);
+            assert_eq!(buffer.replay().is_some(), is_kept);
         }
     }
 
     #[tokio::test]
     async fn nothing_is_kept_once_nobody_would_send_it_again() {
-        let mut first = Replay::new(body(&["one", "two"]), 6);
-        let kept = first.kept();
+        let mut first = ReplayBody::new(body(&["one", "two"]), 6);
+        let buffer = first.buffer();
         first.frame().await;
-        assert_eq!(first.kept.data.borrow().len(), 1);
-        drop(kept);
+        assert_eq!(first.buffer.data.borrow().len(), 1);
+        drop(buffer);
         assert_eq!(first.frame().await.unwrap().unwrap().into_data().unwrap(), "two");
-        assert!(first.kept.data.borrow().is_empty());
+        assert!(first.buffer.data.borrow().is_empty());
         assert!(first.frame().await.unwrap().unwrap().is_trailers());
     }
 
     #[tokio::test]
     async fn the_length_that_is_told_stays_that_of_the_whole_body() {
         let source = http_body_util::Full::new(Bytes::from("hello"));
-        let mut first = Replay::new(source, 5);
+        let mut first = ReplayBody::new(source, 5);
         assert_eq!(first.size_hint().exact(), Some(5));
-        let kept = first.kept();
+        let buffer = first.buffer();
         first.frame().await;
         assert_eq!(first.size_hint().exact(), Some(0));
         assert!(first.is_end_stream());
-        let second = kept.again().unwrap();
+        let second = buffer.replay().unwrap();
         assert_eq!(second.size_hint().exact(), Some(5));
         assert!(!second.is_end_stream());
     }

@@ -10,9 +10,9 @@ use hyper::body::{Body, Frame, SizeHint};
 use tokio::time::Instant;
 
 use super::error::BodyError;
-use crate::protocol::body::inbound::Inbound;
-use crate::protocol::body::replay::Replay;
-use crate::protocol::body::upload::{ClientBody, Motion, Uploads};
+use crate::protocol::body::inbound::InboundBody;
+use crate::protocol::body::replay::ReplayBody;
+use crate::protocol::body::upload::{ClientBody, UploadMonitor, Uploads};
 use crate::protocol::headers::sanitize::drop_untrusted_trailers;
 
 /// The body of a request as it goes upstream.
@@ -22,72 +22,72 @@ pub(crate) enum RequestBody {
     #[default]
     Empty,
     /// The client's body, and how far it has been passed on.
-    Streamed(Box<ClientBody>, Rc<Progress>),
+    Streamed(Box<ClientBody>, Rc<BodyProgress>),
     /// The same, kept so that it can be sent again.
-    Replayed(Replay<ClientBody>, Rc<Progress>),
+    Replayed(ReplayBody<ClientBody>, Rc<BodyProgress>),
 }
 
 /// How far a streamed request body has come.
 #[derive(Default)]
-pub(crate) struct Progress {
+pub(crate) struct BodyProgress {
     frames: Cell<u64>,
-    moved_at: Cell<Option<Instant>>,
-    waiting: Cell<bool>,
-    failed: Cell<bool>,
-    exceeded: Cell<bool>,
+    last_frame_at: Cell<Option<Instant>>,
+    is_waiting: Cell<bool>,
+    has_failed: Cell<bool>,
+    is_too_large: Cell<bool>,
 }
 
-impl Progress {
+impl BodyProgress {
     /// Frames passed on so far.
     pub(crate) fn frames(&self) -> u64 {
         self.frames.get()
     }
 
     /// When the last frame was passed on, or the body ended.
-    pub(crate) fn moved_at(&self) -> Option<Instant> {
-        self.moved_at.get()
+    pub(crate) fn last_frame_at(&self) -> Option<Instant> {
+        self.last_frame_at.get()
     }
 
     /// The upstream would take more, but the client has not sent it.
     pub(crate) fn waits_for_client(&self) -> bool {
-        self.waiting.get()
+        self.is_waiting.get()
     }
 
     /// The client broke its body off.
-    pub(crate) fn failed(&self) -> bool {
-        self.failed.get()
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.get()
     }
 
     /// The request ended before its body did, by the client's doing.
-    pub(crate) fn is_broken(&self) -> bool {
-        self.failed() || self.exceeded()
+    pub(crate) fn is_client_error(&self) -> bool {
+        self.has_failed() || self.is_too_large()
     }
 
     /// The client sent more than it may.
-    pub(crate) fn exceeded(&self) -> bool {
-        self.exceeded.get()
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.is_too_large.get()
     }
 
     /// Takes note of what came of asking for a frame.
-    pub(crate) fn note(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>) {
+    pub(crate) fn record(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>) {
         match polled {
             // The request goes on, in another sending.
             Poll::Ready(Some(Err(BodyError::Superseded))) => return,
-            Poll::Ready(Some(Err(BodyError::TooLarge))) => self.exceeded.set(true),
+            Poll::Ready(Some(Err(BodyError::TooLarge))) => self.is_too_large.set(true),
             Poll::Ready(Some(Ok(_))) => self.frames.set(self.frames.get() + 1),
-            Poll::Ready(Some(Err(_))) => self.failed.set(true),
+            Poll::Ready(Some(Err(_))) => self.has_failed.set(true),
             Poll::Ready(None) | Poll::Pending => {}
         }
-        self.waiting.set(polled.is_pending());
+        self.is_waiting.set(polled.is_pending());
         if polled.is_ready() {
-            self.moved_at.set(Some(Instant::now()));
+            self.last_frame_at.set(Some(Instant::now()));
         }
     }
 }
 
 impl RequestBody {
     /// The body of a client's request, which may have so many bytes; `uploads` are those of its connection.
-    pub(crate) fn new(inbound: Inbound, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
         if inbound.is_end_stream() {
             return Self::Empty;
         }
@@ -95,14 +95,14 @@ impl RequestBody {
         Self::Streamed(Box::new(body), Rc::default())
     }
 
-    /// Removes `names` and their underscore variants from the trailers. Must be called before [`Self::keep`].
+    /// Removes `names` and their underscore variants from the trailers. Must be called before [`Self::enable_replay`].
     pub(crate) fn forbid_trailers(&mut self, names: &[http::HeaderName]) {
         if let Self::Streamed(body, _) = self {
             body.forbid_trailers(names);
         }
     }
 
-    /// Adds the size of each part to `counter`, once even if it is retried. Must be called before [`Self::keep`].
+    /// Adds the size of each part to `counter`, once even if it is retried. Must be called before [`Self::enable_replay`].
     pub(crate) fn count_bytes(&mut self, counter: &Rc<Cell<u64>>) {
         if let Self::Streamed(body, _) = self {
             body.count_bytes(counter);
@@ -110,42 +110,42 @@ impl RequestBody {
     }
 
     /// Has up to `bytes_max` of it kept while it goes upstream; with none, it is as it was.
-    pub(crate) fn keep(&mut self, bytes_max: usize) {
+    pub(crate) fn enable_replay(&mut self, bytes_max: usize) {
         if bytes_max == 0 || !matches!(self, Self::Streamed(..)) {
             return;
         }
         *self = match std::mem::take(self) {
-            Self::Streamed(body, progress) => Self::Replayed(Replay::new(*body, bytes_max), progress),
+            Self::Streamed(body, progress) => Self::Replayed(ReplayBody::new(*body, bytes_max), progress),
             other => other,
         };
     }
 
     /// A copy of it, once it has gone by whole; none where it has more than `bytes_max`, or breaks off. To be asked for before it is
     /// read or kept.
-    pub(crate) fn copied(&mut self, bytes_max: usize) -> impl Future<Output = Option<Self>> + use<> {
+    pub(crate) fn tee(&mut self, bytes_max: usize) -> impl Future<Output = Option<Self>> + use<> {
         let copy = match self {
-            Self::Streamed(body, _) => Some(body.copied(bytes_max)),
+            Self::Streamed(body, _) => Some(body.tee(bytes_max)),
             Self::Empty | Self::Replayed(..) => None,
         };
         async move {
             let Some(copy) = copy else {
                 return Some(Self::Empty);
             };
-            let gathered = copy.await.ok()?;
-            Some(Self::Replayed(ClientBody::replay(gathered), Rc::default()))
+            let buffered = copy.await.ok()?;
+            Some(Self::Replayed(ClientBody::replay(buffered), Rc::default()))
         }
     }
 
     /// How the client sends it, if it has a stream of HTTP/2 and is not kept yet.
-    pub(crate) fn motion(&self) -> Option<Rc<Motion>> {
+    pub(crate) fn monitor(&self) -> Option<Rc<UploadMonitor>> {
         match self {
-            Self::Streamed(body, _) => body.motion(),
+            Self::Streamed(body, _) => body.monitor(),
             Self::Empty | Self::Replayed(..) => None,
         }
     }
 
     /// How far it has come; `None` when there is none.
-    pub(crate) fn progress(&self) -> Option<Rc<Progress>> {
+    pub(crate) fn progress(&self) -> Option<Rc<BodyProgress>> {
         match self {
             Self::Empty => None,
             Self::Streamed(_, progress) | Self::Replayed(_, progress) => Some(Rc::clone(progress)),
@@ -167,7 +167,7 @@ impl Body for RequestBody {
             Self::Replayed(replay, progress) => (Pin::new(replay).poll_frame(cx), progress),
         };
         drop_untrusted(&mut polled);
-        progress.note(&polled);
+        progress.record(&polled);
         polled
     }
 

@@ -11,12 +11,12 @@ use http::HeaderName;
 use hyper::body::{Body, Frame, SizeHint};
 use tokio::sync::{Notify, oneshot};
 
-use super::copy::{Copier, Gathered};
+use super::copy::{BodyCopier, BufferedBody};
 use super::discard::discard_stream;
 use super::error::BodyError;
-use super::min_rate::Rate;
-use super::{Inbound, Replay};
-use crate::protocol::headers::sanitize::drop_with_twins;
+use super::min_rate::RateCheck;
+use super::{InboundBody, ReplayBody};
+use crate::protocol::headers::sanitize::drop_with_aliases;
 
 /// Passes a body on, and breaks it off where it exceeds its bound. One whose length is declared is refused before it is
 /// read; this is for those that declare none, as HTTP/2 allows. No byte over the bound passes.
@@ -26,12 +26,12 @@ use crate::protocol::headers::sanitize::drop_with_twins;
 #[derive(Default)]
 pub(crate) struct ClientBody {
     /// `None` once it has ended.
-    inbound: Option<Inbound>,
+    inbound: Option<InboundBody>,
     /// Bytes that may still come.
-    left: u64,
-    stream: Option<Stream>,
+    remaining: u64,
+    stream: Option<TrackedStream>,
     /// Who gets copies of it.
-    copiers: Vec<Copier>,
+    copiers: Vec<BodyCopier>,
     /// Names to remove from its trailers, before mirrors and retries copy them.
     forbidden_trailers: Box<[HeaderName]>,
     /// The bytes received so far, for a cost estimate.
@@ -39,94 +39,94 @@ pub(crate) struct ClientBody {
 }
 
 /// That a body has a stream of HTTP/2 for itself.
-struct Stream {
+struct TrackedStream {
     uploads: Rc<Uploads>,
-    motion: Rc<Motion>,
+    monitor: Rc<UploadMonitor>,
 }
 
 /// The request bodies of one HTTP/2 connection that are under way: those of the streams that it may have, and of some that
 /// have been reset.
 pub(crate) struct Uploads {
-    moving: RefCell<Vec<Rc<Motion>>>,
+    active: RefCell<Vec<Rc<UploadMonitor>>>,
     /// How long what nobody wants of one is taken.
-    patience: Duration,
+    discard_timeout: Duration,
     /// The connection is to end.
-    is_ending: Rc<Cell<bool>>,
+    is_closing: Rc<Cell<bool>>,
     emptied: Notify,
 }
 
 /// How a body over HTTP/2 moves.
 #[derive(Default)]
-pub(crate) struct Motion {
+pub(crate) struct UploadMonitor {
     /// Its reader waits for more.
-    is_starving: Cell<bool>,
+    is_waiting: Cell<bool>,
     bytes: Cell<u64>,
-    rate: Rate,
+    rate: RateCheck,
     has_response: Cell<bool>,
     is_too_slow: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
 impl Uploads {
-    /// There are none yet. What nobody wants of one is taken for as long as `patience`.
-    pub(crate) fn new(patience: Duration) -> Self {
+    /// There are none yet. What nobody wants of one is taken for as long as `discard_timeout`.
+    pub(crate) fn new(discard_timeout: Duration) -> Self {
         Self {
-            moving: RefCell::default(),
-            patience,
-            is_ending: Rc::default(),
+            active: RefCell::default(),
+            discard_timeout,
+            is_closing: Rc::default(),
             emptied: Notify::new(),
         }
     }
 
     /// The connection is to end: what nobody wants is not taken for long.
-    pub(crate) fn end(&self) {
-        self.is_ending.set(true);
+    pub(crate) fn set_closing(&self) {
+        self.is_closing.set(true);
     }
 
     /// Discards what is left of a body, while its client is answered.
-    pub(crate) fn discard(&self, body: Inbound) {
-        discard_stream(body, self.patience, Rc::clone(&self.is_ending));
+    pub(crate) fn discard(&self, body: InboundBody) {
+        discard_stream(body, self.discard_timeout, Rc::clone(&self.is_closing));
     }
 
     /// Has each break off that comes slower than `bytes` in so many `ticks` in which it is waited for; to be called at
     /// each tick.
-    pub(crate) fn check(&self, ticks: u32, bytes: u64) {
-        let moving = self.moving.borrow();
-        moving.iter().for_each(|motion| motion.check(ticks, bytes));
+    pub(crate) fn check_rates(&self, ticks: u32, bytes: u64) {
+        let active = self.active.borrow();
+        active.iter().for_each(|monitor| monitor.check_rate(ticks, bytes));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.moving.borrow().is_empty()
+        self.active.borrow().is_empty()
     }
 
     /// Waits until no body is being forwarded.
-    pub(crate) async fn finished(&self) {
+    pub(crate) async fn wait_idle(&self) {
         while !self.is_empty() {
             self.emptied.notified().await;
         }
     }
 
-    fn begin(&self) -> Rc<Motion> {
-        let motion = Rc::<Motion>::default();
-        self.moving.borrow_mut().push(Rc::clone(&motion));
-        motion
+    fn register(&self) -> Rc<UploadMonitor> {
+        let monitor = Rc::<UploadMonitor>::default();
+        self.active.borrow_mut().push(Rc::clone(&monitor));
+        monitor
     }
 
-    fn forget(&self, motion: &Rc<Motion>) {
-        let mut moving = self.moving.borrow_mut();
-        if let Some(index) = moving.iter().position(|known| Rc::ptr_eq(known, motion)) {
-            moving.swap_remove(index);
+    fn unregister(&self, monitor: &Rc<UploadMonitor>) {
+        let mut active = self.active.borrow_mut();
+        if let Some(index) = active.iter().position(|known| Rc::ptr_eq(known, monitor)) {
+            active.swap_remove(index);
         }
-        if moving.is_empty() {
+        if active.is_empty() {
             self.emptied.notify_waiters();
         }
     }
 }
 
-impl Motion {
-    fn check(&self, ticks: u32, bytes: u64) {
-        let is_held_to_it = self.is_starving.get() && !self.has_response.get();
-        if is_held_to_it && !self.rate.is_kept(self.bytes.get(), ticks, bytes) {
+impl UploadMonitor {
+    fn check_rate(&self, ticks: u32, bytes: u64) {
+        let is_enforced = self.is_waiting.get() && !self.has_response.get();
+        if is_enforced && !self.rate.is_met(self.bytes.get(), ticks, bytes) {
             self.is_too_slow.set(true);
             self.waker.borrow().iter().for_each(Waker::wake_by_ref);
         }
@@ -142,8 +142,8 @@ impl Motion {
         self.is_too_slow.get()
     }
 
-    fn note(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, cx: &Context<'_>) {
-        self.is_starving.set(polled.is_pending());
+    fn record(&self, polled: &Poll<Option<Result<Frame<Bytes>, BodyError>>>, cx: &Context<'_>) {
+        self.is_waiting.set(polled.is_pending());
         match polled {
             Poll::Pending => {
                 let mut waker = self.waker.borrow_mut();
@@ -162,15 +162,15 @@ impl Motion {
 
 impl ClientBody {
     /// The body of a request, which may have so many bytes; `uploads` are those of its connection.
-    pub(crate) fn new(inbound: Inbound, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
-        let has_stream = inbound.has_stream() && !inbound.is_end_stream();
-        let stream = has_stream.then(|| Stream {
+    pub(crate) fn new(inbound: InboundBody, uploads: &Rc<Uploads>, bytes_max: u64) -> Self {
+        let has_stream = inbound.is_http2() && !inbound.is_end_stream();
+        let stream = has_stream.then(|| TrackedStream {
             uploads: Rc::clone(uploads),
-            motion: uploads.begin(),
+            monitor: uploads.register(),
         });
         Self {
             inbound: Some(inbound),
-            left: bytes_max,
+            remaining: bytes_max,
             stream,
             copiers: Vec::new(),
             forbidden_trailers: Box::default(),
@@ -187,32 +187,32 @@ impl ClientBody {
     }
 
     /// Has a copy of it taken, if it has at most `bytes_max`.
-    pub(crate) fn copied(&mut self, bytes_max: usize) -> oneshot::Receiver<Gathered> {
-        let (copier, copy) = Copier::new(bytes_max);
+    pub(crate) fn tee(&mut self, bytes_max: usize) -> oneshot::Receiver<BufferedBody> {
+        let (copier, copy) = BodyCopier::new(bytes_max);
         self.copiers.push(copier);
         copy
     }
 
     /// What was `gathered` of one, as if it came anew.
-    pub(crate) fn replay(gathered: Gathered) -> Replay<Self> {
-        Replay::of(Self::default(), gathered)
+    pub(crate) fn replay(buffered: BufferedBody) -> ReplayBody<Self> {
+        ReplayBody::from_buffered(Self::default(), buffered)
     }
 
     /// Shows those who take copies what goes by; nothing: the end.
     #[cold]
-    fn copy(&mut self, frame: Option<&Frame<Bytes>>) {
+    fn feed_copiers(&mut self, frame: Option<&Frame<Bytes>>) {
         let is_end = frame.is_none_or(Frame::is_trailers) || self.is_end_stream();
         for copier in &mut self.copiers {
-            frame.into_iter().for_each(|frame| copier.pass(frame));
+            frame.into_iter().for_each(|frame| copier.push(frame));
             if is_end {
-                copier.end();
+                copier.finish();
             }
         }
     }
 
     /// How it moves, if that is told here.
-    pub(crate) fn motion(&self) -> Option<Rc<Motion>> {
-        self.stream.as_ref().map(|stream| Rc::clone(&stream.motion))
+    pub(crate) fn monitor(&self) -> Option<Rc<UploadMonitor>> {
+        self.stream.as_ref().map(|stream| Rc::clone(&stream.monitor))
     }
 }
 
@@ -228,29 +228,29 @@ impl Body for ClientBody {
         let Some(inbound) = &mut this.inbound else {
             return Poll::Ready(None);
         };
-        let motion = this.stream.as_ref().map(|stream| &stream.motion);
-        if motion.is_some_and(|motion| motion.is_too_slow()) {
+        let monitor = this.stream.as_ref().map(|stream| &stream.monitor);
+        if monitor.is_some_and(|monitor| monitor.is_too_slow()) {
             return Poll::Ready(Some(Err(BodyError::TooSlow)));
         }
         let polled = Pin::new(inbound).poll_frame(cx);
-        if let Some(motion) = motion {
-            motion.note(&polled, cx);
+        if let Some(monitor) = monitor {
+            monitor.record(&polled, cx);
         }
         match polled {
             Poll::Pending => Poll::Pending,
-            Poll::Ready(Some(Ok(mut frame))) => match this.left.checked_sub(data_bytes(&frame)) {
-                Some(left) => {
-                    this.left = left;
+            Poll::Ready(Some(Ok(mut frame))) => match this.remaining.checked_sub(data_bytes(&frame)) {
+                Some(remaining) => {
+                    this.remaining = remaining;
                     if let Some(received) = &this.received {
                         received.set(received.get() + data_bytes(&frame));
                     }
                     if let Some(trailers) = frame.trailers_mut() {
                         for name in &this.forbidden_trailers {
-                            drop_with_twins(trailers, name.as_str());
+                            drop_with_aliases(trailers, name.as_str());
                         }
                     }
                     if !this.copiers.is_empty() {
-                        this.copy(Some(&frame));
+                        this.feed_copiers(Some(&frame));
                     }
                     Poll::Ready(Some(Ok(frame)))
                 }
@@ -259,7 +259,7 @@ impl Body for ClientBody {
             Poll::Ready(end) => {
                 this.inbound = None;
                 if end.is_none() && !this.copiers.is_empty() {
-                    this.copy(None);
+                    this.feed_copiers(None);
                 }
                 Poll::Ready(end)
             }
@@ -281,7 +281,7 @@ impl Drop for ClientBody {
         let Some(stream) = &self.stream else {
             return;
         };
-        stream.uploads.forget(&stream.motion);
+        stream.uploads.unregister(&stream.monitor);
         if let Some(inbound) = self.inbound.take() {
             stream.uploads.discard(inbound);
         }

@@ -8,21 +8,21 @@ use weir_config::IdGenerator;
 
 /// Makes the names of one worker's requests.
 #[derive(Default)]
-pub(crate) struct RequestNames {
+pub(crate) struct CorrelationIds {
     /// The UUID that all numbered names of this worker begin with.
-    own: OnceCell<String>,
+    prefix: OnceCell<String>,
     count: Cell<u64>,
 }
 
-impl RequestNames {
+impl CorrelationIds {
     /// The next name, as `generator` has it.
     pub(crate) fn next(&self, generator: IdGenerator, rng: &mut impl RngCore) -> HeaderValue {
         let text = match generator {
             IdGenerator::Uuid => uuid(rng),
             IdGenerator::Counter => {
-                let own = self.own.get_or_init(|| uuid(rng));
+                let prefix = self.prefix.get_or_init(|| uuid(rng));
                 self.count.set(self.count.get() + 1);
-                format!("{own}#{}", self.count.get())
+                format!("{prefix}#{}", self.count.get())
             }
         };
         HeaderValue::try_from(text).expect("hexadecimal, dashes and `#` are visible ASCII")
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn names_are_random_uuids_or_numbers_of_one() {
-        let (names, mut rng) = (RequestNames::default(), StdRng::seed_from_u64(1));
+        let (names, mut rng) = (CorrelationIds::default(), StdRng::seed_from_u64(1));
         let mut next = |generator| names.next(generator, &mut rng).to_str().unwrap().to_owned();
         let form = regex::Regex::new("^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$");
         let form = form.unwrap();
@@ -66,8 +66,8 @@ mod tests {
             "{one} {two}"
         );
         let (first, second) = (next(IdGenerator::Counter), next(IdGenerator::Counter));
-        let own = first.strip_suffix("#1").unwrap();
-        assert!(form.is_match(own), "{own}");
-        assert_eq!(second, format!("{own}#2"));
+        let prefix = first.strip_suffix("#1").unwrap();
+        assert!(form.is_match(prefix), "{prefix}");
+        assert_eq!(second, format!("{prefix}#2"));
     }
 }

@@ -9,27 +9,27 @@ use weir_core::UnixMillis;
 
 /// Writes each second once. It goes by what the clock says, not by what it said before: a clock that was ahead and is put
 /// right counts at once.
-pub(crate) struct Dates(RefCell<(u64, HeaderValue)>);
+pub(crate) struct DateCache(RefCell<(u64, HeaderValue)>);
 
-impl Default for Dates {
+impl Default for DateCache {
     fn default() -> Self {
-        Self(RefCell::new((0, written(0))))
+        Self(RefCell::new((0, format_date(0))))
     }
 }
 
-impl Dates {
+impl DateCache {
     /// What a response of `now` says.
     pub(crate) fn at(&self, now: UnixMillis) -> HeaderValue {
         let second = now.0 / 1000;
         let mut last = self.0.borrow_mut();
         if last.0 != second {
-            *last = (second, written(second));
+            *last = (second, format_date(second));
         }
         last.1.clone()
     }
 }
 
-fn written(second: u64) -> HeaderValue {
+fn format_date(second: u64) -> HeaderValue {
     let timestamp = i64::try_from(second).ok();
     let timestamp = timestamp.and_then(|second| Timestamp::from_second(second).ok());
     let text = DateTimePrinter::new().timestamp_to_rfc9110_string(&timestamp.unwrap_or(Timestamp::MAX));
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn a_date_is_that_of_the_clock_also_after_it_was_put_back() {
-        let dates = Dates::default();
+        let dates = DateCache::default();
         for (now, expected) in [
             (784_111_777_999, "Sun, 06 Nov 1994 08:49:37 GMT"),
             (784_111_778_000, "Sun, 06 Nov 1994 08:49:38 GMT"),

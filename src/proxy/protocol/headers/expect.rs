@@ -2,23 +2,23 @@
 
 use http::{HeaderMap, header};
 
-use super::hop_by_hop::has;
+use super::hop_by_hop::has_header;
 
-const LEAVE: &[u8] = b"100-continue";
+const CONTINUE: &[u8] = b"100-continue";
 
 /// Whether a client waits to be told to go on with its body: it sends nothing of it before.
-pub(crate) fn waits_for_leave(headers: &HeaderMap) -> bool {
-    expected(headers).any(is_leave)
+pub(crate) fn has_expect_continue(headers: &HeaderMap) -> bool {
+    expectations(headers).any(is_continue)
 }
 
 /// Whether a client expects what nobody knows.
-pub(crate) fn is_unknown(headers: &HeaderMap) -> bool {
-    expected(headers).any(|member| !is_leave(member))
+pub(crate) fn has_unsupported(headers: &HeaderMap) -> bool {
+    expectations(headers).any(|member| !is_continue(member))
 }
 
 /// The members of the list, without empty ones (RFC 9110 §5.6.1).
-fn expected(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
-    let lines = has(headers, &header::EXPECT).then(|| headers.get_all(header::EXPECT));
+fn expectations(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
+    let lines = has_header(headers, &header::EXPECT).then(|| headers.get_all(header::EXPECT));
     let members = lines
         .into_iter()
         .flatten()
@@ -28,8 +28,8 @@ fn expected(headers: &HeaderMap) -> impl Iterator<Item = &[u8]> {
         .filter(|member| !member.is_empty())
 }
 
-fn is_leave(member: &[u8]) -> bool {
-    member.eq_ignore_ascii_case(LEAVE)
+fn is_continue(member: &[u8]) -> bool {
+    member.eq_ignore_ascii_case(CONTINUE)
 }
 
 #[cfg(test)]
@@ -52,8 +52,8 @@ mod tests {
             for line in lines {
                 headers.append(header::EXPECT, HeaderValue::from_static(line));
             }
-            assert_eq!(waits_for_leave(&headers), waits, "{lines:?}");
-            assert_eq!(is_unknown(&headers), unknown, "{lines:?}");
+            assert_eq!(has_expect_continue(&headers), waits, "{lines:?}");
+            assert_eq!(has_unsupported(&headers), unknown, "{lines:?}");
         }
     }
 }

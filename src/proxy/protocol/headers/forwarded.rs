@@ -9,10 +9,10 @@ use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use weir_config::request::client_ip::{X_FORWARDED_FOR, forwarded, hops, is_trusted};
 use weir_config::{ClientIpHeader, ProxyConfig, UrlScheme};
-use weir_core::decide::headers::FieldSink as _;
+use weir_core::decide::headers::HeaderSink as _;
 
 use super::hop_by_hop::remove_all;
-use super::writer::{Fields, Lines};
+use super::writer::{HeaderWriter, HeaderLines};
 use crate::transport::tls::ClientCertificate;
 
 pub(crate) const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -26,52 +26,52 @@ const HTTP: HeaderValue = HeaderValue::from_static("http");
 const HTTPS: HeaderValue = HeaderValue::from_static("https");
 
 /// What a connection knows about its client, made once and used for each of its requests.
-pub(crate) struct Peer {
+pub(crate) struct ClientPeer {
     /// The address of the other end: the socket's, or what a PROXY header says.
     pub(crate) address: IpAddr,
     /// Whether it is a proxy whose forwarding headers are believed.
-    pub(crate) trusted: bool,
+    pub(crate) is_trusted: bool,
     /// `address` as a header value.
-    pub(crate) value: HeaderValue,
+    pub(crate) address_text: HeaderValue,
     /// `http` or `https`.
     scheme: UrlScheme,
     pub(crate) certificate: ClientCertificate,
     /// The header by which proxies name clients.
-    pub(crate) names_clients: ClientIpHeader,
+    pub(crate) client_ip_header: ClientIpHeader,
 }
 
-impl Peer {
+impl ClientPeer {
     /// A client at `address` without TLS, as `config` sees it.
     pub(crate) fn new(address: IpAddr, config: &ProxyConfig) -> Self {
         let address = address.to_canonical();
         Self {
             address,
-            trusted: is_trusted(address, &config.trusted_proxies),
-            value: address_value(address),
+            is_trusted: is_trusted(address, &config.trusted_proxies),
+            address_text: address_value(address),
             scheme: UrlScheme::Http,
             certificate: ClientCertificate::default(),
-            names_clients: config.client_ip_header,
+            client_ip_header: config.client_ip_header,
         }
     }
 
     /// Returns `client` as text, without formatting it again if it is this peer.
-    pub(crate) fn text_of(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
+    pub(crate) fn format_address(&self, client: IpAddr) -> Cow<'_, HeaderValue> {
         match client == self.address {
-            true => Cow::Borrowed(&self.value),
+            true => Cow::Borrowed(&self.address_text),
             false => Cow::Owned(address_value(client)),
         }
     }
 
     /// The same client, none of whose headers are believed: a balancer that passes bytes on writes none.
-    pub(crate) fn untrusted(self) -> Self {
+    pub(crate) fn into_untrusted(self) -> Self {
         Self {
-            trusted: false,
+            is_trusted: false,
             ..self
         }
     }
 
     /// The same client over TLS.
-    pub(crate) fn over_tls(self, certificate: ClientCertificate) -> Self {
+    pub(crate) fn with_tls(self, certificate: ClientCertificate) -> Self {
         Self {
             scheme: UrlScheme::Https,
             certificate,
@@ -85,17 +85,17 @@ fn address_value(address: IpAddr) -> HeaderValue {
 }
 
 /// The scheme that the client at `peer` used: what a trusted proxy says of it, else that of the connection.
-pub(crate) fn client_scheme(headers: &HeaderMap, peer: &Peer) -> UrlScheme {
-    let said = || match peer.names_clients {
+pub(crate) fn client_scheme(headers: &HeaderMap, peer: &ClientPeer) -> UrlScheme {
+    let reported = || match peer.client_ip_header {
         ClientIpHeader::XForwardedFor => first_proto(headers),
         ClientIpHeader::Forwarded => nearest_proto(headers),
     };
-    let said = if peer.trusted { said() } else { None };
-    said.and_then(scheme_of).unwrap_or(peer.scheme)
+    let reported = if peer.is_trusted { reported() } else { None };
+    reported.and_then(parse_scheme).unwrap_or(peer.scheme)
 }
 
 /// The scheme that `proto` stands for. A WebSocket begins as a request of HTTP, and its schemes say over which (RFC 6455 §3).
-fn scheme_of(proto: &[u8]) -> Option<UrlScheme> {
+fn parse_scheme(proto: &[u8]) -> Option<UrlScheme> {
     let is = |known: [&str; 2]| {
         known
             .iter()
@@ -114,40 +114,40 @@ fn first_proto(headers: &HeaderMap) -> Option<&[u8]> {
 /// The `proto` of the nearest element of `Forwarded`.
 fn nearest_proto(headers: &HeaderMap) -> Option<&[u8]> {
     let line = headers.get_all(header::FORWARDED).iter().next_back()?;
-    forwarded::elements(line.as_bytes()).next().flatten()?.proto
+    forwarded::parse_hops(line.as_bytes()).next().flatten()?.proto
 }
 
 /// Tells the upstream of the client at `peer`, which asked for `host`, and speaks for the one at `client`. Returns where more can
 /// be told.
-pub(crate) fn forward_client<'f>(
-    (headers, lines): (&'f mut HeaderMap, Option<&'f mut Lines>),
-    (peer, client): (&Peer, IpAddr),
+pub(crate) fn set_forwarding_headers<'f>(
+    (headers, lines): (&'f mut HeaderMap, Option<&'f mut HeaderLines>),
+    (peer, client): (&ClientPeer, IpAddr),
     host: Option<&HeaderValue>,
-) -> Fields<'f> {
-    if !peer.trusted {
+) -> HeaderWriter<'f> {
+    if !peer.is_trusted {
         // Upstreams build links from `X-Forwarded-Port`, `X-Forwarded-Prefix` and others of this family, too.
         remove_all(headers, |name| name.starts_with("x-forwarded-"));
     }
-    let mut fields = Fields::new(headers, lines);
-    fields.set(&X_REAL_IP, &peer.text_of(client));
+    let mut fields = HeaderWriter::new(headers, lines);
+    fields.set(&X_REAL_IP, &peer.format_address(client));
     // Upstreams know these two words, and take any other for an insecure connection.
     let scheme = match client_scheme(fields.map(), peer) {
         UrlScheme::Http => HTTP,
         UrlScheme::Https => HTTPS,
     };
     fields.set(&X_FORWARDED_PROTO, &scheme);
-    match peer.names_clients {
+    match peer.client_ip_header {
         ClientIpHeader::XForwardedFor => {
             // Proxies that keep the one header may pass on what clients say in the other.
             fields.remove(&header::FORWARDED);
             append_forwarded_for(&mut fields, peer);
         }
-        ClientIpHeader::Forwarded => forward_by_elements(fields.map_mut(), peer, host),
+        ClientIpHeader::Forwarded => append_forwarded(fields.map_mut(), peer, host),
     }
     if let Some(certificate) = &peer.certificate.header {
         append_certificate(fields.map_mut(), certificate);
     }
-    if let Some(host) = host.filter(|_| !peer.trusted || !fields.has(&X_FORWARDED_HOST)) {
+    if let Some(host) = host.filter(|_| !peer.is_trusted || !fields.has(&X_FORWARDED_HOST)) {
         fields.set(&X_FORWARDED_HOST, host);
     }
     fields
@@ -155,22 +155,22 @@ pub(crate) fn forward_client<'f>(
 
 /// Joins all `X-Forwarded-For` lines and the peer's address in one line: many servers read only the
 /// first.
-fn append_forwarded_for(fields: &mut Fields<'_>, peer: &Peer) {
-    if !peer.trusted || !fields.has(&X_FORWARDED_FOR) {
-        return fields.set(&X_FORWARDED_FOR, &peer.value);
+fn append_forwarded_for(fields: &mut HeaderWriter<'_>, peer: &ClientPeer) {
+    if !peer.is_trusted || !fields.has(&X_FORWARDED_FOR) {
+        return fields.set(&X_FORWARDED_FOR, &peer.address_text);
     }
-    let mut joined = joined(fields.map(), &X_FORWARDED_FOR);
-    joined.extend_from_slice(b", ");
-    joined.extend_from_slice(peer.value.as_bytes());
-    insert(fields.map_mut(), X_FORWARDED_FOR, joined, &peer.value);
+    let mut list = join_lines(fields.map(), &X_FORWARDED_FOR);
+    list.extend_from_slice(b", ");
+    list.extend_from_slice(peer.address_text.as_bytes());
+    insert(fields.map_mut(), X_FORWARDED_FOR, list, &peer.address_text);
 }
 
 /// Extends `Forwarded`, and says the same in the fields that more upstreams read.
-fn forward_by_elements(headers: &mut HeaderMap, peer: &Peer, host: Option<&HeaderValue>) {
+fn append_forwarded(headers: &mut HeaderMap, peer: &ClientPeer, host: Option<&HeaderValue>) {
     headers.remove(X_FORWARDED_HOST);
     let (mut elements, mut addresses) = (Vec::new(), Vec::new());
-    if peer.trusted {
-        elements = joined(headers, &header::FORWARDED);
+    if peer.is_trusted {
+        elements = join_lines(headers, &header::FORWARDED);
         addresses.extend(hops(headers, ClientIpHeader::Forwarded).map_while(|hop| hop));
     }
     addresses.reverse();
@@ -183,17 +183,17 @@ fn forward_by_elements(headers: &mut HeaderMap, peer: &Peer, host: Option<&Heade
         headers,
         X_FORWARDED_FOR,
         addresses.join(", ").into_bytes(),
-        &peer.value,
+        &peer.address_text,
     );
     let host = host.map(HeaderValue::as_bytes);
     forwarded::append(&mut elements, peer.address, peer.scheme.as_str().as_bytes(), host);
-    let own = HeaderValue::from_static("for=unknown");
-    insert(headers, header::FORWARDED, elements, &own);
+    let fallback = HeaderValue::from_static("for=unknown");
+    insert(headers, header::FORWARDED, elements, &fallback);
 }
 
 /// A trusted proxy may have had a certificate of its own client to tell of; this one is that of the nearest hop.
 fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
-    let mut value = joined(headers, &X_FORWARDED_CLIENT_CERT);
+    let mut value = join_lines(headers, &X_FORWARDED_CLIENT_CERT);
     if !value.is_empty() {
         value.push(b',');
     }
@@ -202,15 +202,15 @@ fn append_certificate(headers: &mut HeaderMap, certificate: &HeaderValue) {
 }
 
 /// All lines of a field as one (RFC 9110 §5.3).
-fn joined(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
+fn join_lines(headers: &HeaderMap, name: &HeaderName) -> Vec<u8> {
     let lines: Vec<_> = headers.get_all(name).iter().map(HeaderValue::as_bytes).collect();
     lines.join(&b", "[..])
 }
 
 /// Lines that were valid are, joined, too.
-fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, otherwise: &HeaderValue) {
+fn insert(headers: &mut HeaderMap, name: HeaderName, value: Vec<u8>, fallback: &HeaderValue) {
     let value = HeaderValue::from_maybe_shared(Bytes::from(value));
-    headers.insert(name, value.unwrap_or_else(|_| otherwise.clone()));
+    headers.insert(name, value.unwrap_or_else(|_| fallback.clone()));
 }
 
 #[cfg(test)]
@@ -220,15 +220,15 @@ mod tests {
     use super::*;
     use crate::client_ip::client_ip;
 
-    fn peer(setting: &str, address: &str, tls: bool) -> Peer {
+    fn peer(setting: &str, address: &str, tls: bool) -> ClientPeer {
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\n\
              proxy: {{trusted_proxies: [10.0.0.0/8], client_ip_header: {setting}}}"
         );
         let config = Config::from_yaml("test", &yaml).unwrap();
-        let peer = Peer::new(address.parse().unwrap(), &config.proxy);
+        let peer = ClientPeer::new(address.parse().unwrap(), &config.proxy);
         if tls {
-            return peer.over_tls(ClientCertificate {
+            return peer.with_tls(ClientCertificate {
                 header: Some(HeaderValue::from_static("Hash=00")),
                 name: None,
             });
@@ -236,7 +236,7 @@ mod tests {
         peer
     }
 
-    fn told(setting: &str, address: &str, tls: bool, sent: &[(&'static str, &str)]) -> Vec<String> {
+    fn forwarded_headers(setting: &str, address: &str, tls: bool, sent: &[(&'static str, &str)]) -> Vec<String> {
         let peer = peer(setting, address, tls);
         let mut headers = HeaderMap::new();
         for (name, value) in sent {
@@ -246,9 +246,9 @@ mod tests {
             peer.address,
             &headers,
             &["10.0.0.0/8".parse().unwrap()],
-            peer.names_clients,
+            peer.client_ip_header,
         );
-        forward_client(
+        set_forwarding_headers(
             (&mut headers, None),
             (&peer, client),
             Some(&HeaderValue::from_static("a.test")),
@@ -276,7 +276,7 @@ mod tests {
     #[test]
     fn nothing_that_a_stranger_says_of_itself_reaches_the_upstream() {
         assert_eq!(
-            told("x-forwarded-for", "192.0.2.9", false, &FORGED),
+            forwarded_headers("x-forwarded-for", "192.0.2.9", false, &FORGED),
             [
                 "x-forwarded-for: 192.0.2.9",
                 "x-forwarded-host: a.test",
@@ -285,7 +285,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            told("forwarded", "2001:db8::9", true, &FORGED),
+            forwarded_headers("forwarded", "2001:db8::9", true, &FORGED),
             [
                 "forwarded: for=\"[2001:db8::9]\";host=\"a.test\";proto=https",
                 "x-forwarded-client-cert: Hash=00",
@@ -430,7 +430,7 @@ mod tests {
             ("x-real-ip", "6.6.6.6"),
         ];
         assert_eq!(
-            told("x-forwarded-for", "10.0.0.1", true, &sent),
+            forwarded_headers("x-forwarded-for", "10.0.0.1", true, &sent),
             [
                 "x-forwarded-client-cert: Hash=11,Hash=00",
                 "x-forwarded-for: 203.0.113.1, 10.0.0.2, 10.0.0.1",
@@ -441,7 +441,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            told("forwarded", "10.0.0.1", false, &sent),
+            forwarded_headers("forwarded", "10.0.0.1", false, &sent),
             [
                 "forwarded: for=203.0.113.7;proto=https, for=203.0.113.8;proto=https, for=10.0.0.3, \
                  for=10.0.0.1;host=\"a.test\";proto=http",
@@ -458,7 +458,7 @@ mod tests {
             "for=6.6.6.6, for=_x;proto=https, for=203.0.113.1;proto=https",
         )];
         assert_eq!(
-            told("forwarded", "10.0.0.1", false, &hidden)[1..],
+            forwarded_headers("forwarded", "10.0.0.1", false, &hidden)[1..],
             [
                 "x-forwarded-for: 203.0.113.1, 10.0.0.1",
                 "x-forwarded-host: a.test",

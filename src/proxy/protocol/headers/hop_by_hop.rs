@@ -7,10 +7,10 @@ use bytes::Bytes;
 use http::header::{self, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Version};
 use smallvec::SmallVec;
-use weir_core::decide::headers::FieldSink as _;
+use weir_core::decide::headers::HeaderSink as _;
 
-use super::forwarded::{Peer, forward_client};
-use super::writer::{Lines, is_hop_by_hop};
+use super::forwarded::{ClientPeer, set_forwarding_headers};
+use super::writer::{HeaderLines, is_hop_by_hop};
 
 /// Names one request through all hops and logs.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
@@ -35,7 +35,7 @@ const VIA_HTTP2: HeaderValue = HeaderValue::from_static("2 weir");
 /// Longest request id taken over from a client; longer ones would only bloat logs.
 const REQUEST_ID_BYTES_MAX: usize = 128;
 
-/// Removes the fields whose names `is_unwanted` picks. To look at the few names that there are costs less than to look up
+/// Removes the fields whose names `is_discarded` picks. To look at the few names that there are costs less than to look up
 /// each that there might be.
 pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> bool) {
     // As a rule there is none.
@@ -50,9 +50,9 @@ pub(crate) fn remove_all(headers: &mut HeaderMap, is_unwanted: impl Fn(&str) -> 
 
 /// Whether there is a field called `name`. In a request few names have to be compared, which costs less than to look one up.
 #[inline]
-pub(crate) fn has(headers: &HeaderMap, name: &HeaderName) -> bool {
-    const FEW: usize = 8;
-    if headers.keys_len() <= FEW {
+pub(crate) fn has_header(headers: &HeaderMap, name: &HeaderName) -> bool {
+    const LINEAR_SCAN_MAX: usize = 8;
+    if headers.keys_len() <= LINEAR_SCAN_MAX {
         headers.keys().any(|known| known == name)
     } else {
         headers.contains_key(name)
@@ -66,7 +66,7 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
     if !headers.keys().any(|name| is_hop_by_hop(name.as_ref())) {
         return;
     }
-    for name in nominated(headers) {
+    for name in connection_options(headers) {
         headers.remove(name);
     }
     remove_all(headers, |name| is_hop_by_hop(name.as_bytes()));
@@ -75,9 +75,9 @@ pub(crate) fn remove_hop_by_hop(headers: &mut HeaderMap) {
 /// Turns the header fields of the client at `peer`, which speaks for the one at `client`, into those that go upstream.
 /// `host` is what the client asked for, and stays the Host that the upstream sees.
 pub(crate) fn prepare_request(
-    (headers, lines): (&mut HeaderMap, Option<&mut Lines>),
+    (headers, lines): (&mut HeaderMap, Option<&mut HeaderLines>),
     version: Version,
-    (peer, client): (&Peer, IpAddr),
+    (peer, client): (&ClientPeer, IpAddr),
     host: Option<&HeaderValue>,
     request_id: &HeaderValue,
 ) {
@@ -89,16 +89,16 @@ pub(crate) fn prepare_request(
         headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
     }
     // The server side of this connection has answered `100-continue` itself, before it reads the body.
-    if has(headers, &header::EXPECT) {
+    if has_header(headers, &header::EXPECT) {
         headers.remove(header::EXPECT);
     }
-    if version == Version::HTTP_2 && has(headers, &header::COOKIE) {
+    if version == Version::HTTP_2 && has_header(headers, &header::COOKIE) {
         join_cookies(headers);
     }
     if let Some(host) = host.filter(|host| headers.get(header::HOST) != Some(host)) {
         headers.insert(header::HOST, host.clone());
     }
-    let mut fields = forward_client((headers, lines), (peer, client), host);
+    let mut fields = set_forwarding_headers((headers, lines), (peer, client), host);
     fields.set(&X_REQUEST_ID, request_id);
 }
 
@@ -118,19 +118,19 @@ fn join_cookies(headers: &mut HeaderMap) {
 }
 
 /// The client's request id, if it may be taken over: from a trusted proxy, short and visible ASCII.
-pub(crate) fn client_request_id(headers: &HeaderMap, peer: &Peer) -> Option<HeaderValue> {
-    if !peer.trusted {
+pub(crate) fn client_request_id(headers: &HeaderMap, peer: &ClientPeer) -> Option<HeaderValue> {
+    if !peer.is_trusted {
         return None;
     }
     let value = headers.get(X_REQUEST_ID)?;
-    let sane = (1..=REQUEST_ID_BYTES_MAX).contains(&value.len())
+    let is_valid = (1..=REQUEST_ID_BYTES_MAX).contains(&value.len())
         && value.as_bytes().iter().all(u8::is_ascii_graphic);
-    sane.then(|| value.clone())
+    is_valid.then(|| value.clone())
 }
 
 /// Whether the connection that `headers` came over ends with their message.
-pub(crate) fn says_close(headers: &HeaderMap) -> bool {
-    has(headers, &header::CONNECTION)
+pub(crate) fn has_connection_close(headers: &HeaderMap) -> bool {
+    has_header(headers, &header::CONNECTION)
         && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"close"))
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn content_length(headers: &HeaderMap) -> Option<u64> {
 }
 
 /// Whether a client of HTTP/1.0 wants its connection to go on (RFC 9112 §9.3).
-pub(crate) fn says_keep_alive(headers: &HeaderMap) -> bool {
+pub(crate) fn requests_keep_alive(headers: &HeaderMap) -> bool {
     tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"keep-alive"))
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn is_at_last_hop(headers: &HeaderMap) -> bool {
 }
 
 /// Takes this hop off those that an OPTIONS request may still make.
-pub(crate) fn count_hop(headers: &mut HeaderMap) {
+pub(crate) fn decrement_max_forwards(headers: &mut HeaderMap) {
     if let Some(left) = max_forwards(headers) {
         headers.insert(header::MAX_FORWARDS, HeaderValue::from(left.saturating_sub(1)));
     }
@@ -165,7 +165,7 @@ fn max_forwards(headers: &HeaderMap) -> Option<u64> {
 /// How long the server that sent `headers` keeps a connection without a request, if it says so: `Keep-Alive: timeout=5`
 /// (RFC 2068 §19.7.1.1), in seconds.
 pub(crate) fn keep_alive_timeout(headers: &HeaderMap) -> Option<Duration> {
-    if !has(headers, &KEEP_ALIVE) {
+    if !has_header(headers, &KEEP_ALIVE) {
         return None;
     }
     tokens(headers, &KEEP_ALIVE).find_map(|parameter| {
@@ -187,18 +187,18 @@ pub(crate) fn via(version: Version) -> HeaderValue {
 
 /// The protocols that a request wants its connection to become a tunnel for, as its Upgrade field lists them (RFC 9110
 /// §7.8). `None` without any, and where one of them is HTTP again: `h2c` and `TLS` would carry requests past the limits.
-pub(crate) fn wanted_tunnel<B>(request: &Request<B>) -> Option<HeaderValue> {
+pub(crate) fn requested_upgrade<B>(request: &Request<B>) -> Option<HeaderValue> {
     let headers = request.headers();
-    if !has(headers, &header::UPGRADE) {
+    if !has_header(headers, &header::UPGRADE) {
         return None;
     }
-    let wanted = headers.get(header::UPGRADE)?;
-    let asks = request.version() == Version::HTTP_11
+    let protocols = headers.get(header::UPGRADE)?;
+    let is_upgrade = request.version() == Version::HTTP_11
         && tokens(headers, &header::CONNECTION).any(|token| token.eq_ignore_ascii_case(b"upgrade"));
-    let is_alone = headers.get_all(header::UPGRADE).iter().nth(1).is_none();
-    let is_misused = is_websocket(wanted) && request.method() != Method::GET;
+    let is_single = headers.get_all(header::UPGRADE).iter().nth(1).is_none();
+    let is_misused = is_websocket(protocols) && request.method() != Method::GET;
     let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
-    (asks && is_alone && is_opaque && !is_misused).then(|| wanted.clone())
+    (is_upgrade && is_single && is_opaque && !is_misused).then(|| protocols.clone())
 }
 
 /// Whether `upgrade` is what a handshake of RFC 6455 §4.1 has.
@@ -215,7 +215,7 @@ fn carries_http(protocol: &[u8]) -> bool {
 }
 
 /// The protocols that a client is asked to switch to by a 426 (RFC 9110 §15.5.22), which `headers` lose; `None` where
-/// [`wanted_tunnel`] would not let it.
+/// [`requested_upgrade`] would not let it.
 pub(crate) fn take_required_upgrade(headers: &mut HeaderMap) -> Option<HeaderValue> {
     let is_opaque = !tokens(headers, &header::UPGRADE).any(carries_http);
     headers.remove(header::UPGRADE).filter(|_| is_opaque)
@@ -230,7 +230,7 @@ pub(crate) fn set_upgrade(headers: &mut HeaderMap, protocols: HeaderValue) {
 /// Whether the body's transfer coding is one that Weir can pass on: none or `chunked` alone. Others
 /// would be forwarded undecoded under another framing.
 pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
-    if !has(headers, &header::TRANSFER_ENCODING) {
+    if !has_header(headers, &header::TRANSFER_ENCODING) {
         return true;
     }
     let mut values = headers.get_all(header::TRANSFER_ENCODING).iter();
@@ -243,13 +243,13 @@ pub(crate) fn transfer_coding_is_known(headers: &HeaderMap) -> bool {
 
 /// The fields that `Connection` nominates, without those that are meant for all recipients or that hops
 /// before this one vouch with: a client must not be able to strip them.
-fn nominated(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
-    if !has(headers, &header::CONNECTION) {
+fn connection_options(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
+    if !has_header(headers, &header::CONNECTION) {
         return SmallVec::new();
     }
     // What most of them say is the name of a field that goes anyway.
-    let is_usual = |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive");
-    let is_kept = |name: &HeaderName| {
+    let is_keep_alive = |token: &[u8]| token.eq_ignore_ascii_case(b"keep-alive");
+    let is_protected = |name: &HeaderName| {
         matches!(
             name.as_str(),
             "content-length"
@@ -264,15 +264,15 @@ fn nominated(headers: &HeaderMap) -> SmallVec<[HeaderName; 4]> {
         )
     };
     tokens(headers, &header::CONNECTION)
-        .filter(|token| !is_usual(token))
+        .filter(|token| !is_keep_alive(token))
         .filter_map(|token| HeaderName::from_bytes(token).ok())
-        .filter(|name| !is_kept(name))
+        .filter(|name| !is_protected(name))
         .collect()
 }
 
 /// Whether a client takes trailers (RFC 9110 §10.1.4).
 pub(crate) fn accepts_trailers(headers: &HeaderMap) -> bool {
-    has(headers, &header::TE)
+    has_header(headers, &header::TE)
         && tokens(headers, &header::TE).any(|token| token.eq_ignore_ascii_case(b"trailers"))
 }
 
@@ -301,13 +301,13 @@ mod tests {
         map
     }
 
-    fn peer(trusted: bool) -> Peer {
+    fn peer(trusted: bool) -> ClientPeer {
         let networks = if trusted { "192.0.2.9" } else { "[]" };
         let yaml = format!(
             "node_id: a\nupstreams: [{{name: up, targets: [http://h:1]}}]\nproxy: {{trusted_proxies: {networks}}}"
         );
         let config = weir_config::Config::from_yaml("test", &yaml).unwrap();
-        Peer::new("192.0.2.9".parse().unwrap(), &config.proxy)
+        ClientPeer::new("192.0.2.9".parse().unwrap(), &config.proxy)
     }
 
     fn prepared(fields: &[(&'static str, &str)], trusted: bool) -> HeaderMap {
@@ -425,7 +425,7 @@ mod tests {
         ] {
             let mut headers = map(&[("max-forwards", sent)]);
             assert_eq!(is_at_last_hop(&headers), is_last, "{sent}");
-            count_hop(&mut headers);
+            decrement_max_forwards(&mut headers);
             assert_eq!(headers["max-forwards"], left, "{sent}");
         }
     }

@@ -5,7 +5,7 @@ use http::HeaderMap;
 use super::hop_by_hop::remove_all;
 
 /// What Weir itself says of a request, or what frames it, and servers believe.
-const VOUCHED: [&str; 22] = [
+const PROTECTED: [&str; 22] = [
     "connection",
     "content-length",
     "forwarded",
@@ -35,31 +35,31 @@ const VOUCHED: [&str; 22] = [
 const PROXY: &str = "proxy";
 
 /// What all names begin with in which proxies say what they saw, such as `X-Forwarded-Ssl`. Strangers' are removed.
-const FORWARDED: &str = "x-forwarded-";
+const FORWARDED_PREFIX: &str = "x-forwarded-";
 
 /// Removes `Proxy`, and the twins of the fields that Weir vouches for: names that CGI, WSGI and their like
 /// make the same variable of, such as `X_Forwarded_For`.
 pub(crate) fn drop_untrusted(headers: &mut HeaderMap) {
-    remove_all(headers, |name| name == PROXY || is_twin(name));
+    remove_all(headers, |name| name == PROXY || is_alias(name));
 }
 
 /// Removes from a trailer section what must not come in one: RFC 9110 §6.5.1 names fields that frame, route
 /// or authenticate a message, and a server that merges trailers would believe what Weir vouches for.
 pub(crate) fn drop_untrusted_trailers(trailers: &mut HeaderMap) {
     remove_all(trailers, |name| {
-        let is_said_by_proxies = name.starts_with(FORWARDED);
-        is_said_by_proxies || VOUCHED.contains(&name) || NEVER_TRAILERS.contains(&name) || is_twin(name)
+        let is_forwarding = name.starts_with(FORWARDED_PREFIX);
+        is_forwarding || PROTECTED.contains(&name) || FORBIDDEN_TRAILERS.contains(&name) || is_alias(name)
     });
 }
 
 /// Removes from the trailer section of a response what RFC 9110 §6.5.1 keeps out of it. Over HTTP/2, clients take a response
 /// with a `Content-Length` or `Connection` at its end for a broken one (RFC 9113 §8.1.1, §8.2.2).
-pub(crate) fn drop_unfit_trailers(trailers: &mut HeaderMap) {
-    remove_all(trailers, |name| NEVER_TRAILERS.contains(&name));
+pub(crate) fn drop_forbidden_trailers(trailers: &mut HeaderMap) {
+    remove_all(trailers, |name| FORBIDDEN_TRAILERS.contains(&name));
 }
 
 /// What frames, routes, authenticates or controls a message, or says how to read its content.
-const NEVER_TRAILERS: [&str; 31] = [
+const FORBIDDEN_TRAILERS: [&str; 31] = [
     "age",
     "authorization",
     "cache-control",
@@ -94,7 +94,7 @@ const NEVER_TRAILERS: [&str; 31] = [
 ];
 
 /// Removes `name`, and names that CGI and WSGI map to the same variable, such as `x_user` for `x-user`.
-pub(crate) fn drop_with_twins(headers: &mut HeaderMap, name: &str) {
+pub(crate) fn drop_with_aliases(headers: &mut HeaderMap, name: &str) {
     let same = |(a, b): (u8, u8)| a == b || !(a.is_ascii_alphanumeric() || b.is_ascii_alphanumeric());
     remove_all(headers, |other| {
         other.len() == name.len() && other.bytes().zip(name.bytes()).all(same)
@@ -103,16 +103,16 @@ pub(crate) fn drop_with_twins(headers: &mut HeaderMap, name: &str) {
 
 /// Whether servers may make the same variable of `name` as of a vouched one, since it differs only by underscores, or
 /// points, where that has hyphens. Names are lower case here.
-fn is_twin(name: &str) -> bool {
-    let is_sign = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
+fn is_alias(name: &str) -> bool {
+    let is_symbol = |b: u8| b != b'-' && !b.is_ascii_alphanumeric();
     // These begin the vouched names that contain a hyphen.
-    if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_sign) {
+    if !name.starts_with(['c', 't', 'x']) || !name.bytes().any(is_symbol) {
         return false;
     }
-    let same = |(a, b): (u8, u8)| a == b || (b == b'-' && is_sign(a));
-    let begins_as = |known: &str| name.len() >= known.len() && name.bytes().zip(known.bytes()).all(same);
-    let is_vouched = |known: &&str| name.len() == known.len() && begins_as(known);
-    (begins_as(FORWARDED) && !name.starts_with(FORWARDED)) || VOUCHED.iter().any(is_vouched)
+    let same = |(a, b): (u8, u8)| a == b || (b == b'-' && is_symbol(a));
+    let has_prefix = |known: &str| name.len() >= known.len() && name.bytes().zip(known.bytes()).all(same);
+    let is_protected = |known: &&str| name.len() == known.len() && has_prefix(known);
+    (has_prefix(FORWARDED_PREFIX) && !name.starts_with(FORWARDED_PREFIX)) || PROTECTED.iter().any(is_protected)
 }
 
 #[cfg(test)]
@@ -122,9 +122,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_vouched_name_with_a_hyphen_has_twins() {
-        for name in VOUCHED.iter().filter(|name| name.contains('-')) {
-            assert!(is_twin(&name.replace('-', "_")), "{name}");
+    fn every_protected_name_with_a_hyphen_has_aliases() {
+        for name in PROTECTED.iter().filter(|name| name.contains('-')) {
+            assert!(is_alias(&name.replace('-', "_")), "{name}");
         }
     }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn twins_of_vouched_fields_go_and_other_underscores_stay() {
+    fn aliases_of_protected_headers_are_removed_and_other_underscores_stay() {
         let sent = [
             "x_forwarded_for",
             "x-forwarded_proto",
@@ -170,7 +170,7 @@ mod tests {
             "content-digest",
             "x_sum",
         ];
-        let left = names(drop_unfit_trailers, &sent);
+        let left = names(drop_forbidden_trailers, &sent);
         assert_eq!(
             left,
             ["content-digest", "etag", "grpc-status", "server-timing", "x_sum"]

@@ -5,33 +5,33 @@
 use std::sync::Arc;
 
 /// Names, and words in names, with other capitals than those at the beginning of words.
-const NAMES: [&str; 4] = ["ETag", "Kong-Request-ID", "WWW-Authenticate", "X-XSS-Protection"];
-const WORDS: [&str; 2] = ["RateLimit", "WebSocket"];
+const IRREGULAR_NAMES: [&str; 4] = ["ETag", "Kong-Request-ID", "WWW-Authenticate", "X-XSS-Protection"];
+const IRREGULAR_WORDS: [&str; 2] = ["RateLimit", "WebSocket"];
 
 /// Among the extensions of a response: its names are written in capitals, and those that its route gives values to as the
 /// configuration spells them.
 #[derive(Clone, Default)]
-pub(crate) struct Capitals(Option<Arc<[String]>>);
+pub(crate) struct TitleCase(Option<Arc<[String]>>);
 
-impl Capitals {
-    pub(crate) fn new(own: &[String]) -> Self {
-        Self((!own.is_empty()).then(|| own.into()))
+impl TitleCase {
+    pub(crate) fn new(spellings: &[String]) -> Self {
+        Self((!spellings.is_empty()).then(|| spellings.into()))
     }
 
     /// Spells the names in `text`, all of whose lines but the first are fields.
-    pub(crate) fn spell(&self, text: &mut [u8]) {
-        let own = self.0.as_deref().unwrap_or_default();
+    pub(crate) fn apply(&self, text: &mut [u8]) {
+        let spellings = self.0.as_deref().unwrap_or_default();
         let mut next = 0;
         while let Some(length) = memchr::memchr(b'\n', text.get(next..).unwrap_or_default()) {
             next += length + 1;
             let rest = text.get_mut(next..).unwrap_or_default();
             let name = memchr::memchr(b':', rest).and_then(|colon| rest.get_mut(..colon));
             let name = name.unwrap_or_default();
-            if respell(name, own) || respell(name, &NAMES) {
+            if respell(name, spellings) || respell(name, &IRREGULAR_NAMES) {
                 continue;
             }
             for word in name.split_mut(|&byte| byte == b'-') {
-                if !respell(word, &WORDS)
+                if !respell(word, &IRREGULAR_WORDS)
                     && let Some(first) = word.first_mut()
                 {
                     first.make_ascii_uppercase();
@@ -58,7 +58,7 @@ mod tests {
         let spelt = "HTTP/1.1 200 all: fine\r\nContent-Type: a-b: c\r\nETag: etag\r\nX-RateLimit-Limit-10: 5\r\n\
                      x-MINE: 1\r\nx-MINE: 2\r\n-Odd--: \r\n\r\n";
         let mut text = spelt.to_lowercase().replace("http", "HTTP").into_bytes();
-        Capitals::new(&["x-MINE".to_owned()]).spell(&mut text);
+        TitleCase::new(&["x-MINE".to_owned()]).apply(&mut text);
         assert_eq!(String::from_utf8(text).unwrap(), spelt);
     }
 }

@@ -4,45 +4,45 @@
 //! step reads are therefore written as text directly (docs/internals/adr/0031).
 
 use http::{HeaderMap, HeaderName, HeaderValue};
-use weir_core::decide::headers::FieldSink;
+use weir_core::decide::headers::HeaderSink;
 use weir_core::number::header_value;
 
 use crate::protocol::http1::write_field;
 
 /// Room for what Weir adds to most messages.
-pub(crate) const ADDED_BYTES: usize = 384;
+pub(crate) const ADDED_HEADER_BYTES: usize = 384;
 
 /// Fields as HTTP/1 writes them, with names in lower case. They follow those of the message's map.
-pub(crate) type Lines = Vec<u8>;
+pub(crate) type HeaderLines = Vec<u8>;
 
 /// Sets fields of a message. Each name is set once, and none that its lines had before.
-pub(crate) struct Fields<'f> {
+pub(crate) struct HeaderWriter<'f> {
     map: &'f mut HeaderMap,
     /// `None`: all goes into the map.
-    lines: Option<&'f mut Lines>,
+    lines: Option<&'f mut HeaderLines>,
     /// A bit for the length of each name in the map: as a rule it tells that there is nothing to replace.
-    lengths: u64,
-    hides_unique: bool,
+    length_mask: u64,
+    never_index_unique: bool,
 }
 
-impl<'f> Fields<'f> {
-    pub(crate) fn new(map: &'f mut HeaderMap, lines: Option<&'f mut Lines>) -> Self {
-        let lengths = match lines {
+impl<'f> HeaderWriter<'f> {
+    pub(crate) fn new(map: &'f mut HeaderMap, lines: Option<&'f mut HeaderLines>) -> Self {
+        let length_mask = match lines {
             Some(_) => map.keys().fold(0, |bits, name| bits | length_bit(name)),
             None => u64::MAX,
         };
         Self {
             map,
             lines,
-            lengths,
-            hides_unique: false,
+            length_mask,
+            never_index_unique: false,
         }
     }
 
     /// Keeps values that no other message has out of the table of HTTP/2's compression (RFC 7541 §6.2.3). There they would push
     /// out what does come again, and each would be compared with all before it.
-    pub(crate) fn hide_unique(&mut self) {
-        self.hides_unique = true;
+    pub(crate) fn never_index_unique(&mut self) {
+        self.never_index_unique = true;
     }
 
     /// Those that are no lines.
@@ -52,19 +52,19 @@ impl<'f> Fields<'f> {
 
     /// The same, to be changed in any way.
     pub(crate) fn map_mut(&mut self) -> &mut HeaderMap {
-        self.lengths = u64::MAX;
+        self.length_mask = u64::MAX;
         self.map
     }
 
     /// Whether the map has a field called `name`.
     pub(crate) fn has(&self, name: &HeaderName) -> bool {
-        self.lengths & length_bit(name) != 0 && self.map.contains_key(name)
+        self.length_mask & length_bit(name) != 0 && self.map.contains_key(name)
     }
 
     /// The first field of the map that is called `name`.
     #[inline]
     pub(crate) fn get(&self, name: &HeaderName) -> Option<&HeaderValue> {
-        (self.lengths & length_bit(name) != 0).then(|| self.map.get(name))?
+        (self.length_mask & length_bit(name) != 0).then(|| self.map.get(name))?
     }
 
     /// The value of the field `name`, in the map or the lines, if it is a number.
@@ -80,7 +80,7 @@ impl<'f> Fields<'f> {
     /// Takes those called `name` out of the map.
     #[inline]
     pub(crate) fn remove(&mut self, name: &HeaderName) {
-        if self.lengths & length_bit(name) != 0 {
+        if self.length_mask & length_bit(name) != 0 {
             self.map.remove(name);
         }
     }
@@ -102,7 +102,7 @@ impl<'f> Fields<'f> {
     }
 
     fn insert_unique(&mut self, name: &HeaderName, mut value: HeaderValue) {
-        value.set_sensitive(self.hides_unique);
+        value.set_sensitive(self.never_index_unique);
         self.map.insert(name, value);
     }
 
@@ -114,7 +114,7 @@ impl<'f> Fields<'f> {
     }
 }
 
-impl FieldSink for Fields<'_> {
+impl HeaderSink for HeaderWriter<'_> {
     fn set(&mut self, name: &HeaderName, value: &HeaderValue) {
         match self.lines {
             Some(_) => self.write(name, value.as_bytes()),
@@ -144,14 +144,14 @@ fn length_bit(name: &HeaderName) -> u64 {
 
 /// Whether Weir may read, replace or remove a field of an upstream's response that is called `name`, whatever its route says. All
 /// others can pass as lines.
-pub(crate) fn is_looked_at(name: &[u8]) -> bool {
-    const BEGINNINGS: [&[u8]; 3] = [b"x-weir-", b"x-ratelimit-", b"ratelimit"];
+pub(crate) fn is_inspected(name: &[u8]) -> bool {
+    const PREFIXES: [&[u8]; 3] = [b"x-weir-", b"x-ratelimit-", b"ratelimit"];
     is_hop_by_hop(name)
         || matches!(
             name,
             b"content-length" | b"retry-after" | b"trailer" | b"www-authenticate" | b"x-request-id"
         )
-        || BEGINNINGS.iter().any(|beginning| name.starts_with(beginning))
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Whether a field concerns one connection only, without being nominated (RFC 9110 §7.6.1).

@@ -4,7 +4,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use hyper::body::{Frame, SizeHint};
 
-use super::chunk::{ChunkScanner, Part};
+use super::chunk::{ChunkScanner, ChunkPart};
 use super::limits::Limits;
 use super::violation::Violation;
 
@@ -12,52 +12,52 @@ use super::violation::Violation;
 #[derive(Debug, Default)]
 pub(crate) enum BodyReader {
     #[default]
-    Over,
+    Done,
     /// This many bytes are left; never zero.
     Length(u64),
     /// Boxed, because responses are moved often.
-    Chunked(Box<Chunks>),
+    Chunked(Box<ChunkedBody>),
     UntilClose,
     /// Nothing after a violation is read.
-    Broken(Violation),
+    Failed(Violation),
 }
 
 /// The state of a chunked body.
 #[derive(Debug)]
-pub(crate) struct Chunks {
+pub(crate) struct ChunkedBody {
     scanner: ChunkScanner,
     limits: Limits,
     /// Validated bytes of the trailer section, which stays buffered until it is complete.
     trailer_bytes: usize,
     /// The progress of [`BodyReader::ends_within`] since input was last consumed: its scanner, and its offset in the buffer.
-    ahead: Option<Result<(ChunkScanner, usize), Violation>>,
+    lookahead: Option<Result<(ChunkScanner, usize), Violation>>,
 }
 
 impl BodyReader {
-    pub(super) fn of_length(bytes: u64) -> Self {
+    pub(super) fn with_length(bytes: u64) -> Self {
         if bytes == 0 {
-            Self::Over
+            Self::Done
         } else {
             Self::Length(bytes)
         }
     }
 
     pub(super) fn chunked(scanner: ChunkScanner, limits: &Limits) -> Self {
-        Self::Chunked(Box::new(Chunks {
+        Self::Chunked(Box::new(ChunkedBody {
             scanner,
             limits: *limits,
             trailer_bytes: 0,
-            ahead: None,
+            lookahead: None,
         }))
     }
 
-    pub(crate) fn is_over(&self) -> bool {
-        matches!(self, Self::Over)
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self, Self::Done)
     }
 
     pub(crate) fn size_hint(&self) -> SizeHint {
         match self {
-            Self::Over => SizeHint::with_exact(0),
+            Self::Done => SizeHint::with_exact(0),
             Self::Length(left) => SizeHint::with_exact(*left),
             _ => SizeHint::default(),
         }
@@ -70,11 +70,11 @@ impl BodyReader {
     /// The buffered part is invalid.
     pub(crate) fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
         match self {
-            Self::Over => Ok(true),
+            Self::Done => Ok(true),
             Self::Length(left) => Ok(*left <= unread.len() as u64),
             Self::Chunked(chunks) => chunks.ends_within(unread),
             Self::UntilClose => Ok(false),
-            Self::Broken(violation) => Err(*violation),
+            Self::Failed(violation) => Err(*violation),
         }
     }
 
@@ -84,20 +84,20 @@ impl BodyReader {
     /// The framing is invalid or exceeds a limit. Later calls return the same error.
     pub(crate) fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
         match self {
-            Self::Over => Ok(None),
-            Self::Broken(violation) => Err(*violation),
+            Self::Done => Ok(None),
+            Self::Failed(violation) => Err(*violation),
             _ if unread.is_empty() => Ok(None),
             Self::Length(left) => {
                 let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(unread.len());
-                *self = Self::of_length(*left - taken as u64);
+                *self = Self::with_length(*left - taken as u64);
                 Ok(Some(Frame::data(unread.split_to(taken).freeze())))
             }
             Self::UntilClose => Ok(Some(Frame::data(unread.split().freeze()))),
             Self::Chunked(chunks) => {
                 let next = chunks.next(unread);
                 match next {
-                    Err(violation) => *self = Self::Broken(violation),
-                    Ok(_) if chunks.scanner.is_over() => *self = Self::Over,
+                    Err(violation) => *self = Self::Failed(violation),
+                    Ok(_) if chunks.scanner.is_done() => *self = Self::Done,
                     Ok(_) => {}
                 }
                 next
@@ -106,16 +106,16 @@ impl BodyReader {
     }
 }
 
-impl Chunks {
+impl ChunkedBody {
     fn ends_within(&mut self, unread: &[u8]) -> Result<bool, Violation> {
-        let (mut scanner, at) = self.ahead.unwrap_or(Ok((self.scanner, self.trailer_bytes)))?;
+        let (mut scanner, at) = self.lookahead.unwrap_or(Ok((self.scanner, self.trailer_bytes)))?;
         let (scanned, result) = scanner.scan(unread.get(at..).unwrap_or_default(), &self.limits);
-        self.ahead = Some(result.map(|()| (scanner, at + scanned)));
-        result.map(|()| scanner.is_over())
+        self.lookahead = Some(result.map(|()| (scanner, at + scanned)));
+        result.map(|()| scanner.is_done())
     }
 
     fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
-        self.ahead = None;
+        self.lookahead = None;
         loop {
             let part = self.scanner.part();
             let rest = unread.get(self.trailer_bytes..).unwrap_or_default();
@@ -123,17 +123,17 @@ impl Chunks {
             result?;
             match part {
                 _ if scanned == 0 => return Ok(None),
-                Part::Framing => unread.advance(scanned),
-                Part::Data => {
+                ChunkPart::Framing => unread.advance(scanned),
+                ChunkPart::Data => {
                     let data = unread.split_to(scanned).freeze();
                     self.take_end(unread);
                     return Ok(Some(Frame::data(data)));
                 }
-                Part::Trailers if self.scanner.is_over() => {
+                ChunkPart::Trailers if self.scanner.is_done() => {
                     let trailers = take_trailers(unread)?.filter(|trailers| !trailers.is_empty());
                     return Ok(trailers.map(Frame::trailers));
                 }
-                Part::Trailers => self.trailer_bytes += scanned,
+                ChunkPart::Trailers => self.trailer_bytes += scanned,
             }
         }
     }
@@ -142,7 +142,7 @@ impl Chunks {
     fn take_end(&mut self, unread: &mut BytesMut) {
         const END: &[u8] = b"\r\n0\r\n\r\n";
         let mut scanner = self.scanner;
-        if unread.starts_with(END) && scanner.scan(END, &self.limits).1.is_ok() && scanner.is_over() {
+        if unread.starts_with(END) && scanner.scan(END, &self.limits).1.is_ok() && scanner.is_done() {
             unread.advance(END.len());
             self.scanner = scanner;
         }
@@ -187,7 +187,7 @@ mod tests {
     const CHUNKS: &str = "3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
 
     fn response_body() -> BodyReader {
-        BodyReader::chunked(ChunkScanner::of_response(), &LIMITS)
+        BodyReader::chunked(ChunkScanner::for_response(), &LIMITS)
     }
 
     /// Reads `text` in pieces of `size` bytes. Returns the data, the number of trailers and the bytes after the body.
@@ -203,9 +203,9 @@ mod tests {
                     Err(frame) => trailers += frame.into_trailers().unwrap().len(),
                 }
             }
-            assert_eq!(body.is_over(), ends);
+            assert_eq!(body.is_done(), ends);
         }
-        assert!(body.is_over());
+        assert!(body.is_done());
         (data, trailers, unread)
     }
 
@@ -243,7 +243,7 @@ mod tests {
     fn the_last_data_ends_the_body_if_the_end_arrived_with_it() {
         let (mut body, mut unread) = (response_body(), BytesMut::from("2\r\nok\r\n0\r\n\r\n"));
         assert!(body.next(&mut unread).unwrap().is_some());
-        assert!(body.is_over() && unread.is_empty());
+        assert!(body.is_done() && unread.is_empty());
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Chunked bodies (RFC 9112 §7.1), byte by byte as they arrive. Pure.
 
-use super::fields::TOKEN;
+use super::fields::IS_TOKEN;
 use super::limits::Limits;
 use super::violation::Violation;
 
@@ -14,12 +14,12 @@ const SIZE_DIGITS_MAX: u8 = 16;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ChunkScanner {
     /// A size may have whitespace after it.
-    is_padded: bool,
+    allows_padding: bool,
     state: State,
     size: u64,
     digits: u8,
     /// Bytes of all chunks begun so far.
-    total: u64,
+    total_bytes: u64,
     extension_bytes: usize,
     trailer_bytes: usize,
     trailer_fields: usize,
@@ -27,7 +27,7 @@ pub(super) struct ChunkScanner {
 
 /// The parts of a chunked body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Part {
+pub(super) enum ChunkPart {
     /// Chunk sizes, extensions and line ends.
     Framing,
     Data,
@@ -57,30 +57,30 @@ enum State {
     FieldValue,
     FieldLf,
     EndLf,
-    Over,
+    Done,
 }
 
 impl ChunkScanner {
     /// For the body of a response. Some servers write all sizes in the same width, padded with spaces.
-    pub(super) fn of_response() -> Self {
+    pub(super) fn for_response() -> Self {
         Self {
-            is_padded: true,
+            allows_padding: true,
             ..Self::default()
         }
     }
 
     /// The body has ended.
-    pub(super) fn is_over(&self) -> bool {
-        self.state == State::Over
+    pub(super) fn is_done(&self) -> bool {
+        self.state == State::Done
     }
 
     /// The part of the body that the next byte belongs to.
-    pub(super) fn part(&self) -> Part {
-        use State::{Data, EndLf, FieldLf, FieldName, FieldStart, FieldValue, Over};
+    pub(super) fn part(&self) -> ChunkPart {
+        use State::{Data, EndLf, FieldLf, FieldName, FieldStart, FieldValue, Done};
         match self.state {
-            Data => Part::Data,
-            FieldStart | FieldName | FieldValue | FieldLf | EndLf | Over => Part::Trailers,
-            _ => Part::Framing,
+            Data => ChunkPart::Data,
+            FieldStart | FieldName | FieldValue | FieldLf | EndLf | Done => ChunkPart::Trailers,
+            _ => ChunkPart::Framing,
         }
     }
 
@@ -97,10 +97,10 @@ impl ChunkScanner {
         }
     }
 
-    /// Like [`Self::scan`], but stops at the end of the current [`Part`].
+    /// Like [`Self::scan`], but stops at the end of the current [`ChunkPart`].
     pub(super) fn scan_part(&mut self, bytes: &[u8], limits: &Limits) -> (usize, Result<(), Violation>) {
         let part = self.part();
-        if part == Part::Data {
+        if part == ChunkPart::Data {
             let taken = usize::try_from(self.size).unwrap_or(usize::MAX).min(bytes.len());
             self.size -= taken as u64;
             if self.size == 0 {
@@ -109,7 +109,7 @@ impl ChunkScanner {
             return (taken, Ok(()));
         }
         for (at, &byte) in bytes.iter().enumerate() {
-            if self.is_over() || self.part() != part {
+            if self.is_done() || self.part() != part {
                 return (at, Ok(()));
             }
             match self.step(self.state, byte, limits) {
@@ -123,7 +123,7 @@ impl ChunkScanner {
     fn step(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
         use State::{
             AfterName, AfterQuoted, BeforeSemicolon, Data, DataCr, DataLf, EndLf, ExtensionName,
-            ExtensionStart, FieldLf, FieldName, FieldStart, FieldValue, Over, Quoted, QuotedPair, Size,
+            ExtensionStart, FieldLf, FieldName, FieldStart, FieldValue, Done, Quoted, QuotedPair, Size,
             SizeLf, Value, ValueStart,
         };
         match state {
@@ -131,7 +131,7 @@ impl ChunkScanner {
             SizeLf if byte == b'\n' => Ok(self.after_size_line()),
             DataCr if byte == b'\r' => Ok(DataLf),
             DataLf if byte == b'\n' => Ok(Size),
-            SizeLf | Data | DataCr | DataLf | Over => Err(Violation::Chunk),
+            SizeLf | Data | DataCr | DataLf | Done => Err(Violation::Chunk),
             BeforeSemicolon | ExtensionStart | ExtensionName | AfterName | ValueStart | Value | Quoted
             | QuotedPair | AfterQuoted => self.extension_byte(state, byte),
             FieldStart | FieldName | FieldValue | FieldLf | EndLf => self.trailer_byte(state, byte, limits),
@@ -157,8 +157,8 @@ impl ChunkScanner {
             return Err(Violation::Chunk);
         }
         self.digits = 0;
-        self.total = self.total.checked_add(self.size).ok_or(Violation::Chunk)?;
-        if self.total > limits.body_bytes_max {
+        self.total_bytes = self.total_bytes.checked_add(self.size).ok_or(Violation::Chunk)?;
+        if self.total_bytes > limits.body_bytes_max {
             return Err(Violation::BodyTooLarge);
         }
         Ok(next)
@@ -178,15 +178,15 @@ impl ChunkScanner {
             AfterName, AfterQuoted, BeforeSemicolon, ExtensionName, ExtensionStart, Quoted, QuotedPair,
             SizeLf, Value, ValueStart,
         };
-        let is_padding = self.is_padded && state == BeforeSemicolon && byte != b';';
+        let is_padding = self.allows_padding && state == BeforeSemicolon && byte != b';';
         self.extension_bytes += usize::from(!is_padding);
         if self.extension_bytes > EXTENSION_BYTES_MAX {
             return Err(Violation::ChunkExtension);
         }
-        let is_token = TOKEN[usize::from(byte)];
+        let is_token = IS_TOKEN[usize::from(byte)];
         match (state, byte) {
             (BeforeSemicolon, b' ' | b'\t') => Ok(BeforeSemicolon),
-            (BeforeSemicolon, b'\r') if self.is_padded => Ok(SizeLf),
+            (BeforeSemicolon, b'\r') if self.allows_padding => Ok(SizeLf),
             (ExtensionStart, b' ' | b'\t') => Ok(ExtensionStart),
             (ValueStart, b' ' | b'\t') => Ok(ValueStart),
             (ExtensionName | AfterName, b' ' | b'\t') => Ok(AfterName),
@@ -207,15 +207,15 @@ impl ChunkScanner {
     }
 
     fn trailer_byte(&mut self, state: State, byte: u8, limits: &Limits) -> Result<State, Violation> {
-        use State::{EndLf, FieldLf, FieldName, FieldStart, FieldValue, Over};
+        use State::{EndLf, FieldLf, FieldName, FieldStart, FieldValue, Done};
         self.trailer_bytes += 1;
         if self.trailer_bytes > limits.head_bytes_max {
             return Err(Violation::Trailer);
         }
-        let is_token = TOKEN[usize::from(byte)];
+        let is_token = IS_TOKEN[usize::from(byte)];
         match (state, byte) {
             (FieldStart, b'\r') => Ok(EndLf),
-            (EndLf, b'\n') => Ok(Over),
+            (EndLf, b'\n') => Ok(Done),
             (FieldStart, _) if is_token => {
                 self.trailer_fields += 1;
                 let is_allowed = self.trailer_fields <= limits.fields_max;
@@ -258,7 +258,7 @@ mod tests {
                 (valid.len(), Ok(())),
                 "{valid:?}"
             );
-            assert!(scanner.is_over());
+            assert!(scanner.is_done());
         }
     }
 
@@ -309,7 +309,7 @@ mod tests {
             ..limits()
         };
         let scan = |mut scanner: ChunkScanner| scanner.scan(body.as_bytes(), &limits);
-        assert_eq!(scan(ChunkScanner::of_response()), (body.len(), Ok(())));
+        assert_eq!(scan(ChunkScanner::for_response()), (body.len(), Ok(())));
         assert_eq!(scan(ChunkScanner::default()), (3, Err(Violation::Chunk)));
     }
 

@@ -27,7 +27,7 @@ pub enum Decoder {
 
 impl Decoder {
     /// Before a body of so many `bytes`.
-    pub(crate) fn of_length(bytes: u64) -> Self {
+    pub(crate) fn with_length(bytes: u64) -> Self {
         if bytes == 0 {
             Self::Over
         } else {
@@ -40,12 +40,12 @@ impl Decoder {
     /// # Errors
     /// A trailer is larger than a map takes it.
     pub fn next(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
-        let next = self.frame(unread);
-        self.end(unread);
+        let next = self.next_frame(unread);
+        self.take_end(unread);
         next
     }
 
-    fn frame(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
+    fn next_frame(&mut self, unread: &mut BytesMut) -> Result<Option<Frame<Bytes>>, Violation> {
         loop {
             match self {
                 Self::Over => return Ok(None),
@@ -68,7 +68,7 @@ impl Decoder {
                         return Ok(None);
                     };
                     *self = match self {
-                        Self::Size => after_size(unread.get(..end).unwrap_or_default()),
+                        Self::Size => parse_size_line(unread.get(..end).unwrap_or_default()),
                         _ => Self::Size,
                     };
                     unread.advance(end + 1);
@@ -87,7 +87,7 @@ impl Decoder {
     }
 
     /// Goes on behind the last data, should nothing but the end come: who hands that on can then end with it.
-    fn end(&mut self, unread: &mut BytesMut) {
+    fn take_end(&mut self, unread: &mut BytesMut) {
         const END: &[u8] = b"\r\n0\r\n\r\n";
         if *self == Self::ChunkEnd && unread.starts_with(END) {
             unread.advance(END.len());
@@ -97,7 +97,7 @@ impl Decoder {
 }
 
 /// What follows the line of a chunk's size, which may have an extension.
-fn after_size(line: &[u8]) -> Decoder {
+fn parse_size_line(line: &[u8]) -> Decoder {
     let digits = line.iter().map_while(|&b| char::from(b).to_digit(16));
     match digits.fold(0, |size, digit| size << 4 | u64::from(digit)) {
         0 => Decoder::Trailers,
@@ -114,10 +114,10 @@ mod tests {
     const CHUNKED: &[u8] = b"3\r\nabc\r\n0B;x=\"y\"\r\ndefghijklmn\r\n1 \r\no\r\n0\r\n";
 
     /// What is read of `text`, which comes in pieces of so many bytes: the data, the trailers, and what is left behind it.
-    fn read(text: &[u8], at_once: usize) -> (String, usize, Vec<u8>) {
+    fn read(text: &[u8], piece_bytes: usize) -> (String, usize, Vec<u8>) {
         let (mut decoder, mut unread) = (Decoder::Size, BytesMut::new());
         let (mut data, mut trailers) = (Vec::new(), 0);
-        for piece in text.chunks(at_once) {
+        for piece in text.chunks(piece_bytes) {
             unread.extend_from_slice(piece);
             while let Some(frame) = decoder.next(&mut unread).unwrap() {
                 match frame.into_data() {
@@ -132,10 +132,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn chunks_are_the_same_however_they_come(at_once in 1_usize..60) {
+        fn chunks_are_the_same_however_they_come(piece_bytes in 1_usize..60) {
             for (end, trailers) in [("\r\n", 0), ("X-Sum: 1\r\nx-more:2\r\n\r\n", 2)] {
                 let text = [CHUNKED, end.as_bytes()].concat();
-                let (data, count, left) = read(&text, at_once);
+                let (data, count, left) = read(&text, piece_bytes);
                 prop_assert_eq!((&*data, count, left.len()), ("abcdefghijklmno", trailers, 0));
             }
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, header};
 use hyper::body::Frame;
 
-use super::buffer::write::Unsent;
+use super::buffer::write::WriteBuffer;
 use super::parsed_head::write_field;
 
 /// How a body is delimited (RFC 9112 §6), and how much of it is left.
@@ -17,14 +17,14 @@ pub(crate) enum Encoder {
     /// With the trailers that may follow.
     Chunked(Vec<HeaderName>),
     /// By the end of the connection.
-    Rest,
+    UntilClose,
     /// All of it is written.
-    Over,
+    Done,
 }
 
 /// A body is shorter than its head says.
 #[derive(Debug)]
-pub(crate) struct TooShort;
+pub(crate) struct BodyTooShort;
 
 impl Encoder {
     /// Chunks, and those trailers that `headers` announce.
@@ -32,48 +32,48 @@ impl Encoder {
         let lines = headers.get_all(header::TRAILER).iter();
         let names = lines.flat_map(|line| line.as_bytes().split(|&b| b == b','));
         let names = names.filter_map(|name| HeaderName::from_bytes(name.trim_ascii()).ok());
-        Self::Chunked(names.filter(may_trail).collect())
+        Self::Chunked(names.filter(is_allowed_trailer).collect())
     }
 
-    pub(crate) fn is_over(&self) -> bool {
-        matches!(self, Self::Over)
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(self, Self::Done)
     }
 
     /// Puts the next frame into `unsent`, which has room; nothing: the end.
-    pub(crate) fn put(
+    pub(crate) fn encode(
         &mut self,
         frame: Option<Frame<Bytes>>,
         is_last: bool,
-        unsent: &mut Unsent,
-    ) -> Result<(), TooShort> {
+        output: &mut WriteBuffer,
+    ) -> Result<(), BodyTooShort> {
         match (&mut *self, frame.map(Frame::into_data)) {
             (Self::Length(left), Some(Ok(mut data))) => {
                 // No byte over what the head says, which would be taken for another message.
                 data.truncate(usize::try_from(*left).unwrap_or(usize::MAX));
                 *left -= data.len() as u64;
-                unsent.put(data, b"");
+                output.put(data, b"");
                 if *left == 0 {
-                    *self = Self::Over;
+                    *self = Self::Done;
                 }
             }
-            (Self::Length(_), Some(Err(_))) | (Self::Over, _) => {}
-            (Self::Length(_), None) => return Err(TooShort),
-            (Self::Rest, Some(Ok(data))) => unsent.put(data, b""),
-            (Self::Rest, _) => *self = Self::Over,
+            (Self::Length(_), Some(Err(_))) | (Self::Done, _) => {}
+            (Self::Length(_), None) => return Err(BodyTooShort),
+            (Self::UntilClose, Some(Ok(data))) => output.put(data, b""),
+            (Self::UntilClose, _) => *self = Self::Done,
             (Self::Chunked(_), Some(Ok(data))) if data.is_empty() => {}
             (Self::Chunked(_), Some(Ok(data))) => {
                 // To write to memory never fails.
-                let _ = write!(unsent.text(), "{:X}\r\n", data.len());
+                let _ = write!(output.buffer_mut(), "{:X}\r\n", data.len());
                 if is_last {
-                    unsent.put(data, b"\r\n0\r\n\r\n");
-                    *self = Self::Over;
+                    output.put(data, b"\r\n0\r\n\r\n");
+                    *self = Self::Done;
                 } else {
-                    unsent.put(data, b"\r\n");
+                    output.put(data, b"\r\n");
                 }
             }
             (Self::Chunked(announced), frame) => {
                 let trailers = frame.and_then(|frame| frame.err()?.into_trailers().ok());
-                let text = unsent.text();
+                let text = output.buffer_mut();
                 text.extend_from_slice(b"0\r\n");
                 for (name, value) in trailers.iter().flatten() {
                     if announced.contains(name) {
@@ -81,7 +81,7 @@ impl Encoder {
                     }
                 }
                 text.extend_from_slice(b"\r\n");
-                *self = Self::Over;
+                *self = Self::Done;
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl Encoder {
 }
 
 /// Whether a field may stand behind the body: none that says how the message is to be read or taken (RFC 9110 §6.5.1).
-fn may_trail(name: &HeaderName) -> bool {
+fn is_allowed_trailer(name: &HeaderName) -> bool {
     !matches!(
         *name,
         header::AUTHORIZATION

@@ -14,7 +14,7 @@ pub(crate) enum Framing {
 }
 
 /// Bytes of a token (RFC 9110 §5.6.2).
-pub(super) const TOKEN: [bool; 256] = {
+pub(super) const IS_TOKEN: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -47,23 +47,23 @@ const LENGTH_DIGITS_MAX: usize = 18;
 
 /// What the field lines of a head say of its body, line by line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Fields {
+pub(crate) struct FieldScanner {
     is_response: bool,
     count: usize,
     length: Option<u64>,
     has_coding: bool,
-    /// `chunked` was seen; how often does not matter beyond twice.
-    chunked: u8,
+    /// `chunked_count` was seen; how often does not matter beyond twice.
+    chunked_count: u8,
     ends_chunked: bool,
     has_other_coding: bool,
     has_upgrade: bool,
     /// The last line delimits the body.
-    is_framing: bool,
+    last_is_framing: bool,
 }
 
-impl Fields {
+impl FieldScanner {
     /// Those of a response.
-    pub(crate) fn of_response() -> Self {
+    pub(crate) fn for_response() -> Self {
         Self {
             is_response: true,
             ..Self::default()
@@ -71,25 +71,25 @@ impl Fields {
     }
 
     /// Validates one line, without its end. Returns the length of the field name, or `None` if the line continues a field.
-    pub(crate) fn line(&mut self, line: &[u8], fields_max: usize) -> Result<Option<usize>, Violation> {
+    pub(crate) fn scan_line(&mut self, line: &[u8], fields_max: usize) -> Result<Option<usize>, Violation> {
         if self.is_response && self.count > 0 && matches!(line, [b' ' | b'\t', ..]) {
-            return self.folded(line).map(|()| None);
+            return self.check_folded(line).map(|()| None);
         }
-        let (name, value) = split(line, self.is_response)?;
+        let (name, value) = split_field(line, self.is_response)?;
         self.count += 1;
         if self.count > fields_max {
             return Err(Violation::TooManyFields);
         }
-        self.is_framing = false;
+        self.last_is_framing = false;
         match name.len() {
             7 if name.eq_ignore_ascii_case(b"upgrade") => self.has_upgrade = true,
             14 if name.eq_ignore_ascii_case(b"content-length") => {
-                self.is_framing = true;
+                self.last_is_framing = true;
                 self.length(value)?;
             }
             17 if name.eq_ignore_ascii_case(b"transfer-encoding") => {
-                self.is_framing = true;
-                self.codings(value);
+                self.last_is_framing = true;
+                self.record_codings(value);
             }
             _ => {}
         }
@@ -98,8 +98,8 @@ impl Fields {
 
     /// A line that goes on with the field before it (RFC 9112 §5.2), as some servers write policies. None has a reason to
     /// write so how long its body is.
-    fn folded(&self, line: &[u8]) -> Result<(), Violation> {
-        if self.is_framing {
+    fn check_folded(&self, line: &[u8]) -> Result<(), Violation> {
+        if self.last_is_framing {
             return Err(Violation::Folded);
         }
         if has_control(line) {
@@ -114,11 +114,11 @@ impl Fields {
     }
 
     /// How the body is delimited. `is_old`: the message is of HTTP/1.0.
-    pub(crate) fn framing(&self, is_old: bool) -> Result<Framing, Violation> {
+    pub(crate) fn framing(&self, is_http10: bool) -> Result<Framing, Violation> {
         match (self.has_coding, self.length) {
             (true, Some(_)) => Err(Violation::LengthAndCoding),
-            (true, None) if is_old => Err(Violation::CodingInOldVersion),
-            (true, None) if !self.ends_chunked || self.chunked > 1 => Err(Violation::CodingOrder),
+            (true, None) if is_http10 => Err(Violation::CodingInOldVersion),
+            (true, None) if !self.ends_chunked || self.chunked_count > 1 => Err(Violation::CodingOrder),
             (true, None) if self.has_other_coding => Err(Violation::Coding),
             (true, None) => Ok(Framing::Chunked),
             (false, Some(length)) => Ok(Framing::Length(length)),
@@ -130,14 +130,14 @@ impl Fields {
     /// read in another way by the next server.
     fn length(&mut self, value: &[u8]) -> Result<(), Violation> {
         if !self.is_response {
-            let length = number(value)?;
+            let length = parse_length(value)?;
             return match self.length.replace(length) {
                 None => Ok(()),
                 Some(_) => Err(Violation::SeveralLengths),
             };
         }
         for member in value.split(|&b| b == b',') {
-            let length = number(member.trim_ascii())?;
+            let length = parse_length(member.trim_ascii())?;
             if self.length.replace(length).is_some_and(|known| known != length) {
                 return Err(Violation::SeveralLengths);
             }
@@ -145,18 +145,18 @@ impl Fields {
         Ok(())
     }
 
-    fn codings(&mut self, value: &[u8]) {
+    fn record_codings(&mut self, value: &[u8]) {
         self.has_coding = true;
         for coding in value.split(|&b| b == b',') {
             let is_chunked = coding.trim_ascii().eq_ignore_ascii_case(b"chunked");
-            self.chunked = self.chunked.saturating_add(u8::from(is_chunked));
+            self.chunked_count = self.chunked_count.saturating_add(u8::from(is_chunked));
             self.has_other_coding |= !is_chunked;
             self.ends_chunked = is_chunked;
         }
     }
 }
 
-fn number(value: &[u8]) -> Result<u64, Violation> {
+fn parse_length(value: &[u8]) -> Result<u64, Violation> {
     let is_number = (1..=LENGTH_DIGITS_MAX).contains(&value.len()) && value.iter().all(u8::is_ascii_digit);
     if !is_number {
         return Err(Violation::Length);
@@ -167,10 +167,10 @@ fn number(value: &[u8]) -> Result<u64, Violation> {
 
 /// The name and the trimmed value of a field line. Between the name and the colon, a response may have whitespace, which a
 /// proxy removes (RFC 9112 §5.1).
-fn split(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
+fn split_field(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
     let end = line
         .iter()
-        .position(|&b| !TOKEN[usize::from(b)])
+        .position(|&b| !IS_TOKEN[usize::from(b)])
         .unwrap_or(line.len());
     let (name, mut rest) = line.split_at(end);
     if is_response && !name.is_empty() {
@@ -195,9 +195,9 @@ fn split(line: &[u8], is_response: bool) -> Result<(&[u8], &[u8]), Violation> {
 /// compiler would choose, so they are looked at eight bytes at a time, of which the last may overlap.
 fn has_control(value: &[u8]) -> bool {
     let is_control = |&b: &u8| ((b < b' ') & (b != b'\t')) | (b == 0x7f);
-    let is_among = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));
+    let any_control = |bytes: &[u8; 8]| bytes.iter().fold(false, |found, b| found | is_control(b));
     match value.last_chunk() {
-        Some(last) => is_among(last) || value.as_chunks().0.iter().any(is_among),
+        Some(last) => any_control(last) || value.as_chunks().0.iter().any(any_control),
         None => value.iter().any(is_control),
     }
 }

@@ -3,20 +3,20 @@
 use bytes::BytesMut;
 
 use super::buffer::spare::PLACES;
-use super::fields::{Fields, Framing};
+use super::fields::{FieldScanner, Framing};
 use super::limits::Limits;
-use super::parsed_head::{Place, TakenHead};
+use super::parsed_head::{FieldSpan, ParsedHead};
 use super::target;
 use super::violation::Violation;
 
 /// Empty lines that may stand before a request (RFC 9112 §2.2 asks for one at least).
 const EMPTY_LINES_MAX: u8 = 2;
 /// Fields that most heads do not exceed.
-const USUAL_FIELDS: usize = 32;
+const TYPICAL_FIELDS: usize = 32;
 
 /// Which message a head begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum MessageKind {
     Request,
     Response,
     /// Either: the first line is not validated, and the fields follow the rules for responses.
@@ -25,10 +25,10 @@ enum Kind {
 
 /// A head that has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Head {
+pub(super) struct ScannedHead {
     /// Its bytes, the empty line included.
     pub(super) bytes: usize,
-    pub(super) start: StartLine,
+    pub(super) start_line: StartLine,
     /// How its body is delimited, as far as the fields say.
     pub(super) framing: Framing,
     /// It has an Upgrade field.
@@ -50,48 +50,48 @@ pub(super) struct StartLine {
 /// Validates consecutive heads whose bytes arrive in pieces; each line is validated once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct HeadScanner {
-    kind: Kind,
+    kind: MessageKind,
     encodes_targets: bool,
-    progress: Progress,
+    progress: ScanProgress,
     /// The fields of the current head, or of the last one until the next begins.
-    places: Vec<Place>,
+    spans: Vec<FieldSpan>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Progress {
+struct ScanProgress {
     /// Where the first line begins that has not been checked.
-    line: usize,
+    line_start: usize,
     /// Up to where a line end was looked for.
-    searched: usize,
+    searched_to: usize,
     empty_lines: u8,
     start: Option<StartLine>,
-    fields: Fields,
+    fields: FieldScanner,
 }
 
 impl HeadScanner {
     pub(super) fn for_requests() -> Self {
-        Self::new(Kind::Request)
+        Self::new(MessageKind::Request)
     }
 
     pub(crate) fn for_responses() -> Self {
-        Self::new(Kind::Response)
+        Self::new(MessageKind::Response)
     }
 
     pub(super) fn for_any_message() -> Self {
-        Self::new(Kind::Unknown)
+        Self::new(MessageKind::Unknown)
     }
 
-    fn new(kind: Kind) -> Self {
+    fn new(kind: MessageKind) -> Self {
         Self {
             kind,
             encodes_targets: false,
-            progress: Progress::default(),
-            places: Vec::new(),
+            progress: ScanProgress::default(),
+            spans: Vec::new(),
         }
     }
 
     /// Also accepts targets that are valid once they are percent-encoded as a browser would.
-    pub(super) fn encoding_targets(mut self) -> Self {
+    pub(super) fn with_target_encoding(mut self) -> Self {
         self.encodes_targets = true;
         self
     }
@@ -104,35 +104,35 @@ impl HeadScanner {
         &mut self,
         unread: &mut BytesMut,
         limits: &Limits,
-    ) -> Result<Option<TakenHead<'_>>, Violation> {
+    ) -> Result<Option<ParsedHead<'_>>, Violation> {
         let head = self.scan(unread, limits)?;
-        Ok(head.map(|head| TakenHead::new(head, unread, &self.places)))
+        Ok(head.map(|head| ParsedHead::new(head, unread, &self.spans)))
     }
 
     /// Gives up the storage for the fields of the last head. No part of the next one may have been scanned.
     pub(crate) fn release(&mut self) {
-        PLACES.set(std::mem::take(&mut self.places));
+        PLACES.set(std::mem::take(&mut self.spans));
     }
 
     /// The fields of the head that [`Self::scan`] has just returned.
-    pub(super) fn into_places(self) -> Vec<Place> {
-        self.places
+    pub(super) fn into_spans(self) -> Vec<FieldSpan> {
+        self.spans
     }
 
     /// Goes on with `bytes`, which begin where the head begins and never get fewer. `None` while the head has not ended. After
     /// a head or an error, the scanner starts over.
-    pub(super) fn scan(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<Head>, Violation> {
+    pub(super) fn scan(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<ScannedHead>, Violation> {
         let scanned = self.scan_lines(bytes, limits);
         if !matches!(scanned, Ok(None)) {
-            self.progress = Progress::default();
+            self.progress = ScanProgress::default();
         }
         scanned
     }
 
-    fn scan_lines(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<Head>, Violation> {
-        while let Some(more) = memchr::memchr(b'\n', bytes.get(self.progress.searched..).unwrap_or_default())
+    fn scan_lines(&mut self, bytes: &[u8], limits: &Limits) -> Result<Option<ScannedHead>, Violation> {
+        while let Some(more) = memchr::memchr(b'\n', bytes.get(self.progress.searched_to..).unwrap_or_default())
         {
-            let (at, end) = (self.progress.line, self.progress.searched + more);
+            let (at, end) = (self.progress.line_start, self.progress.searched_to + more);
             let line = bytes.get(at..end).unwrap_or_default();
             if end >= limits.head_bytes_max {
                 return Err(Violation::HeadTooLarge);
@@ -140,57 +140,57 @@ impl HeadScanner {
             let line = match line.strip_suffix(b"\r") {
                 Some(line) => line,
                 // RFC 9112 §2.2 lets a recipient take a lone LF, and CGI programs and devices send it.
-                None if self.kind != Kind::Request => line,
+                None if self.kind != MessageKind::Request => line,
                 None => return Err(Violation::LineEnd),
             };
-            (self.progress.line, self.progress.searched) = (end + 1, end + 1);
+            (self.progress.line_start, self.progress.searched_to) = (end + 1, end + 1);
             match self.progress.start {
-                Some(start) if line.is_empty() => return self.end(start).map(Some),
-                Some(_) => self.field_line(at, line, limits)?,
-                None => self.start_line(at, line, limits)?,
+                Some(start) if line.is_empty() => return self.finish(start).map(Some),
+                Some(_) => self.scan_field_line(at, line, limits)?,
+                None => self.scan_start_line(at, line, limits)?,
             }
         }
-        self.check_part(bytes, limits)?;
-        self.progress.searched = bytes.len();
+        self.check_partial_line(bytes, limits)?;
+        self.progress.searched_to = bytes.len();
         Ok(None)
     }
 
-    fn start_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
-        if line.is_empty() && self.kind == Kind::Request {
+    fn scan_start_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
+        if line.is_empty() && self.kind == MessageKind::Request {
             self.progress.empty_lines += 1;
             let is_allowed = self.progress.empty_lines <= EMPTY_LINES_MAX;
             return is_allowed.then_some(()).ok_or(Violation::RequestLine);
         }
         let (start, fields) = match self.kind {
-            Kind::Request => (self.request_line(line, limits)?, Fields::default()),
-            Kind::Response => (status_line(line)?, Fields::of_response()),
-            Kind::Unknown => (StartLine::default(), Fields::of_response()),
+            MessageKind::Request => (self.parse_request_line(line, limits)?, FieldScanner::default()),
+            MessageKind::Response => (parse_status_line(line)?, FieldScanner::for_response()),
+            MessageKind::Unknown => (StartLine::default(), FieldScanner::for_response()),
         };
         let span = (at, at + line.len());
         (self.progress.start, self.progress.fields) = (Some(StartLine { span, ..start }), fields);
-        if self.places.capacity() == 0 {
-            self.places = PLACES.take();
+        if self.spans.capacity() == 0 {
+            self.spans = PLACES.take();
         }
-        self.places.clear();
-        self.places.reserve(USUAL_FIELDS);
+        self.spans.clear();
+        self.spans.reserve(TYPICAL_FIELDS);
         Ok(())
     }
 
-    fn field_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
+    fn scan_field_line(&mut self, at: usize, line: &[u8], limits: &Limits) -> Result<(), Violation> {
         let end = at + line.len();
-        match self.progress.fields.line(line, limits.fields_max)? {
-            Some(name_bytes) => self.places.push(Place::new(at, at + name_bytes, end)),
-            None => self.places.last_mut().ok_or(Violation::Folded)?.fold(end),
+        match self.progress.fields.scan_line(line, limits.fields_max)? {
+            Some(name_bytes) => self.spans.push(FieldSpan::new(at, at + name_bytes, end)),
+            None => self.spans.last_mut().ok_or(Violation::Folded)?.fold(end),
         }
         Ok(())
     }
 
     /// What can be said of a line whose end has not come.
-    fn check_part(&self, bytes: &[u8], limits: &Limits) -> Result<(), Violation> {
-        let part = bytes.get(self.progress.line..).unwrap_or_default();
-        if self.kind == Kind::Request && self.progress.start.is_none() {
+    fn check_partial_line(&self, bytes: &[u8], limits: &Limits) -> Result<(), Violation> {
+        let part = bytes.get(self.progress.line_start..).unwrap_or_default();
+        if self.kind == MessageKind::Request && self.progress.start.is_none() {
             // Something else than HTTP is told at once; it may never send a line end.
-            let new = bytes.get(self.progress.searched..).unwrap_or_default();
+            let new = bytes.get(self.progress.searched_to..).unwrap_or_default();
             if new.iter().any(|&b| !(b' '..=b'~').contains(&b) && b != b'\r') {
                 return Err(Violation::RequestLine);
             }
@@ -205,17 +205,17 @@ impl HeadScanner {
         Ok(())
     }
 
-    fn request_line(&self, line: &[u8], limits: &Limits) -> Result<StartLine, Violation> {
+    fn parse_request_line(&self, line: &[u8], limits: &Limits) -> Result<StartLine, Violation> {
         if line.len() > limits.request_line_bytes_max {
             return Err(Violation::TargetTooLong);
         }
         let (method, rest) = split_at_space(line).ok_or(Violation::RequestLine)?;
         let (target, version) = split_at_space(rest).ok_or(Violation::RequestLine)?;
-        let is_token = method.iter().all(|&b| super::fields::TOKEN[usize::from(b)]);
+        let is_token = method.iter().all(|&b| super::fields::IS_TOKEN[usize::from(b)]);
         if method.is_empty() || !is_token || target.is_empty() {
             return Err(Violation::RequestLine);
         }
-        let is_http10 = is_old(version).ok_or_else(|| match version {
+        let is_http10 = parse_is_http10(version).ok_or_else(|| match version {
             [b'H', b'T', b'T', b'P', b'/', major, b'.', minor]
                 if major.is_ascii_digit() && minor.is_ascii_digit() =>
             {
@@ -244,20 +244,20 @@ impl HeadScanner {
         })
     }
 
-    fn end(&self, start: StartLine) -> Result<Head, Violation> {
-        let Progress { line, fields, .. } = &self.progress;
-        Ok(Head {
+    fn finish(&self, start: StartLine) -> Result<ScannedHead, Violation> {
+        let ScanProgress { line_start: line, fields, .. } = &self.progress;
+        Ok(ScannedHead {
             bytes: *line,
-            start,
+            start_line: start,
             framing: fields.framing(start.is_http10)?,
             has_upgrade: fields.has_upgrade(),
         })
     }
 }
 
-fn status_line(line: &[u8]) -> Result<StartLine, Violation> {
+fn parse_status_line(line: &[u8]) -> Result<StartLine, Violation> {
     let (version, rest) = split_at_space(line).ok_or(Violation::StatusLine)?;
-    let is_http10 = is_old(version).ok_or(Violation::StatusLine)?;
+    let is_http10 = parse_is_http10(version).ok_or(Violation::StatusLine)?;
     // Many servers leave out the space that ends an empty reason.
     let (status, reason) = split_at_space(rest).unwrap_or((rest, b""));
     let is_text = |b: &u8| matches!(b, b'\t' | b' '..=b'~' | 0x80..);
@@ -278,7 +278,7 @@ fn split_at_space(line: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// Whether a version that Weir speaks is HTTP/1.0.
-fn is_old(version: &[u8]) -> Option<bool> {
+fn parse_is_http10(version: &[u8]) -> Option<bool> {
     match version {
         b"HTTP/1.1" => Some(false),
         b"HTTP/1.0" => Some(true),

@@ -8,16 +8,16 @@ use super::body::BodyReader;
 use super::chunk::ChunkScanner;
 use super::decoder::Decoder;
 use super::fields::Framing;
-use super::head::{Head, HeadScanner};
+use super::head::{ScannedHead, HeadScanner};
 use super::limits::Limits;
 use super::{Violation, names};
 
-/// Storage for the field positions of [`TakenHead::take`].
-pub type Places = SmallVec<[Place; 32]>;
+/// Storage for the field positions of [`ParsedHead::take`].
+pub type FieldSpans = SmallVec<[FieldSpan; 32]>;
 
 /// The position of a validated field in its head.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct FieldSpan {
     start: usize,
     name_end: usize,
     end: usize,
@@ -25,7 +25,7 @@ pub struct Place {
     is_folded: bool,
 }
 
-impl Place {
+impl FieldSpan {
     pub(super) fn new(start: usize, name_end: usize, end: usize) -> Self {
         Self {
             start,
@@ -42,22 +42,22 @@ impl Place {
 }
 
 /// Where a field goes.
-pub(crate) enum Way {
+pub(crate) enum FieldTarget {
     Line,
     Map,
-    Nowhere,
+    Discard,
 }
 
 /// A valid head that was taken from its connection. Only a scanner can make one.
-pub struct TakenHead<'p> {
+pub struct ParsedHead<'p> {
     text: Bytes,
-    head: Head,
-    places: &'p [Place],
+    head: ScannedHead,
+    spans: &'p [FieldSpan],
 }
 
-impl<'p> TakenHead<'p> {
+impl<'p> ParsedHead<'p> {
     /// Takes the request or response head that `unread` begins with. `None` if it is incomplete or has an invalid field.
-    pub fn take(unread: &mut BytesMut, places: &'p mut Places) -> Option<Self> {
+    pub fn take(unread: &mut BytesMut, spans: &'p mut FieldSpans) -> Option<Self> {
         const UNLIMITED: Limits = Limits {
             request_line_bytes_max: usize::MAX,
             head_bytes_max: usize::MAX,
@@ -66,42 +66,42 @@ impl<'p> TakenHead<'p> {
         };
         let mut scanner = HeadScanner::for_any_message();
         let head = scanner.scan(unread, &UNLIMITED).ok()??;
-        *places = scanner.into_places().into();
-        Some(Self::new(head, unread, places))
+        *spans = scanner.into_spans().into();
+        Some(Self::new(head, unread, spans))
     }
 
-    /// `head` and `places` are the result of scanning `unread`.
-    pub(super) fn new(head: Head, unread: &mut BytesMut, places: &'p [Place]) -> Self {
+    /// `head` and `spans` are the result of scanning `unread`.
+    pub(super) fn new(head: ScannedHead, unread: &mut BytesMut, spans: &'p [FieldSpan]) -> Self {
         let text = unread.split_to(head.bytes).freeze();
-        Self { text, head, places }
+        Self { text, head, spans }
     }
 
     /// How long it is.
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.text.len()
     }
 
-    pub(crate) fn first_line(&self) -> &[u8] {
-        let (start, end) = self.head.start.span;
+    pub(crate) fn start_line(&self) -> &[u8] {
+        let (start, end) = self.head.start_line.span;
         self.text.get(start..end).unwrap_or_default()
     }
 
     pub(crate) fn is_http10(&self) -> bool {
-        self.head.start.is_http10
+        self.head.start_line.is_http10
     }
 
     /// Whether the request target must be percent-encoded before use.
     pub(super) fn needs_encoding(&self) -> bool {
-        self.head.start.needs_encoding
+        self.head.start_line.needs_encoding
     }
 
     /// The status of a response.
     pub(crate) fn status(&self) -> Result<StatusCode, Violation> {
-        StatusCode::from_u16(self.head.start.status).map_err(|_| Violation::StatusLine)
+        StatusCode::from_u16(self.head.start_line.status).map_err(|_| Violation::StatusLine)
     }
 
     /// A `part` of it that outlives it.
-    pub(super) fn share(&self, part: &[u8]) -> Bytes {
+    pub(super) fn slice_ref(&self, part: &[u8]) -> Bytes {
         self.text.slice_ref(part)
     }
 
@@ -109,7 +109,7 @@ impl<'p> TakenHead<'p> {
     pub fn decoder(&self) -> Option<Decoder> {
         match self.head.framing {
             Framing::None => None,
-            Framing::Length(bytes) => Some(Decoder::of_length(bytes)),
+            Framing::Length(bytes) => Some(Decoder::with_length(bytes)),
             Framing::Chunked => Some(Decoder::Size),
         }
     }
@@ -117,8 +117,8 @@ impl<'p> TakenHead<'p> {
     /// The reader of the body after a request head (RFC 9112 §6.3).
     pub(super) fn request_body(&self, limits: &Limits) -> BodyReader {
         match self.head.framing {
-            Framing::None => BodyReader::Over,
-            Framing::Length(bytes) => BodyReader::of_length(bytes),
+            Framing::None => BodyReader::Done,
+            Framing::Length(bytes) => BodyReader::with_length(bytes),
             Framing::Chunked => BodyReader::chunked(ChunkScanner::default(), limits),
         }
     }
@@ -126,10 +126,10 @@ impl<'p> TakenHead<'p> {
     /// The reader of the body after a response head (RFC 9112 §6.3). `is_head`: it answers a HEAD request.
     pub(crate) fn response_body(&self, is_head: bool, limits: &Limits) -> BodyReader {
         match self.head.framing {
-            _ if is_head || self.status().is_ok_and(has_no_content) => BodyReader::Over,
+            _ if is_head || self.status().is_ok_and(has_no_content) => BodyReader::Done,
             Framing::None => BodyReader::UntilClose,
-            Framing::Length(bytes) => BodyReader::of_length(bytes),
-            Framing::Chunked => BodyReader::chunked(ChunkScanner::of_response(), limits),
+            Framing::Length(bytes) => BodyReader::with_length(bytes),
+            Framing::Chunked => BodyReader::chunked(ChunkScanner::for_response(), limits),
         }
     }
 
@@ -137,31 +137,31 @@ impl<'p> TakenHead<'p> {
     ///
     /// # Errors
     /// They are more, or larger, than a map takes.
-    pub fn fill(&self, map: &mut HeaderMap, more: usize) -> Result<(), Violation> {
-        map.try_reserve(self.places.len() + more)
+    pub fn fill(&self, map: &mut HeaderMap, additional: usize) -> Result<(), Violation> {
+        map.try_reserve(self.spans.len() + additional)
             .map_err(|_| Violation::TooManyFields)?;
-        self.places.iter().try_for_each(|place| self.append(place, map))
+        self.spans.iter().try_for_each(|span| self.append(span, map))
     }
 
-    /// Sends each field the way that `sort` says by its name in lower case and its value. Returns false, with some of them sent,
-    /// where one is folded or `sort` says nothing.
-    pub(crate) fn sort(
+    /// Sends each field the way that `partition` says by its name in lower case and its value. Returns false, with some of them sent,
+    /// where one is folded or `partition` says nothing.
+    pub(crate) fn partition(
         &self,
         map: &mut HeaderMap,
         lines: &mut Vec<u8>,
-        sort: impl Fn(&[u8], &[u8]) -> Option<Way>,
+        classify: impl Fn(&[u8], &[u8]) -> Option<FieldTarget>,
     ) -> Result<bool, Violation> {
-        for place in self.places {
-            let (start, value) = (lines.len(), self.value(place));
-            lines.extend(self.name(place).iter().map(u8::to_ascii_lowercase));
+        for span in self.spans {
+            let (start, value) = (lines.len(), self.value(span));
+            lines.extend(self.name(span).iter().map(u8::to_ascii_lowercase));
             let name = lines.get(start..).unwrap_or_default();
-            match sort(name, value).filter(|_| !place.is_folded) {
-                Some(Way::Line) => write_value(value, lines),
-                Some(Way::Map) => {
+            match classify(name, value).filter(|_| !span.is_folded) {
+                Some(FieldTarget::Line) => write_value(value, lines),
+                Some(FieldTarget::Map) => {
                     lines.truncate(start);
-                    self.append(place, map)?;
+                    self.append(span, map)?;
                 }
-                Some(Way::Nowhere) => lines.truncate(start),
+                Some(FieldTarget::Discard) => lines.truncate(start),
                 None => return Ok(false),
             }
         }
@@ -170,28 +170,28 @@ impl<'p> TakenHead<'p> {
 
     /// Puts one field into `map`; its lines become one (RFC 9112 §5.2).
     #[expect(unsafe_code, reason = "the scanner has validated each byte")]
-    fn append(&self, place: &Place, map: &mut HeaderMap) -> Result<(), Violation> {
-        let name = names::parse(self.name(place)).ok_or(Violation::FieldName)?;
-        let value = if place.is_folded {
-            let lines = self.value(place).split(|&b| b == b'\n').map(<[u8]>::trim_ascii);
+    fn append(&self, span: &FieldSpan, map: &mut HeaderMap) -> Result<(), Violation> {
+        let name = names::parse(self.name(span)).ok_or(Violation::FieldName)?;
+        let value = if span.is_folded {
+            let lines = self.value(span).split(|&b| b == b'\n').map(<[u8]>::trim_ascii);
             let lines: Vec<_> = lines.filter(|line| !line.is_empty()).collect();
             HeaderValue::from_bytes(&lines.join(&b' ')).map_err(|_| Violation::FieldValue)?
         } else {
             // SAFETY: the scanner made `place` from this text, and rejects values with control characters other than the tab.
-            unsafe { HeaderValue::from_maybe_shared_unchecked(self.share(self.value(place))) }
+            unsafe { HeaderValue::from_maybe_shared_unchecked(self.slice_ref(self.value(span))) }
         };
         map.try_append(name, value)
             .map_err(|_| Violation::TooManyFields)?;
         Ok(())
     }
 
-    fn name(&self, place: &Place) -> &[u8] {
-        self.text.get(place.start..place.name_end).unwrap_or_default()
+    fn name(&self, span: &FieldSpan) -> &[u8] {
+        self.text.get(span.start..span.name_end).unwrap_or_default()
     }
 
-    fn value(&self, place: &Place) -> &[u8] {
+    fn value(&self, span: &FieldSpan) -> &[u8] {
         // A response may have whitespace before the colon.
-        let rest = self.text.get(place.name_end..place.end).unwrap_or_default();
+        let rest = self.text.get(span.name_end..span.end).unwrap_or_default();
         rest.trim_ascii_start().get(1..).unwrap_or_default().trim_ascii()
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct RequestReader {
 impl RequestReader {
     pub(crate) fn new(limits: Limits) -> Self {
         Self {
-            scanner: HeadScanner::for_requests().encoding_targets(),
+            scanner: HeadScanner::for_requests().with_target_encoding(),
             limits,
         }
     }
@@ -57,13 +57,13 @@ impl RequestReader {
         let Some(head) = taken.inspect_err(|_| describe(unread, request))? else {
             return Ok(None);
         };
-        let line = head.first_line();
+        let line = head.start_line();
         let (line, _) = line.split_at(line.len().saturating_sub(VERSION_BYTES));
         let mut words = line.splitn(2, |&byte| byte == b' ');
         let (method, target) = words.next().zip(words.next()).ok_or(Violation::RequestLine)?;
         *request.method_mut() = Method::from_bytes(method).map_err(|_| Violation::RequestLine)?;
         let encoded = head.needs_encoding().then(|| target::encoded(target)).flatten();
-        let target = encoded.map_or_else(|| head.share(target), Bytes::from);
+        let target = encoded.map_or_else(|| head.slice_ref(target), Bytes::from);
         *request.uri_mut() = Uri::from_maybe_shared(target).map_err(|_| Violation::TargetTooLong)?;
         if head.is_http10() {
             *request.version_mut() = Version::HTTP_10;
@@ -93,19 +93,19 @@ fn describe<B>(head: &[u8], request: &mut Request<B>) {
         *request.uri_mut() = uri;
     }
     let headers = request.headers_mut();
-    for (name, value) in lines.take_while(|line| !line.is_empty()).filter_map(field) {
-        let is_kept = match name {
+    for (name, value) in lines.take_while(|line| !line.is_empty()).filter_map(parse_field) {
+        let is_copied = match name {
             header::HOST => !headers.contains_key(&name) && target::authority_is_valid(value.as_bytes()),
             _ => DESCRIBED_FIELDS.contains(&name) && value.len() <= DESCRIBED_VALUE_BYTES_MAX,
         };
-        if is_kept && headers.len() < DESCRIBED_FIELDS_MAX {
+        if is_copied && headers.len() < DESCRIBED_FIELDS_MAX {
             headers.append(name, value);
         }
     }
 }
 
 /// Parses a field line that has an ASCII value.
-fn field(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
+fn parse_field(line: &[u8]) -> Option<(HeaderName, HeaderValue)> {
     let (name, value) = line.split_at(memchr::memchr(b':', line)?);
     let value = Some(value.get(1..)?.trim_ascii()).filter(|value| value.is_ascii())?;
     Some((

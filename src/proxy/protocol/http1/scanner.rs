@@ -2,22 +2,22 @@
 
 use super::chunk::ChunkScanner;
 use super::fields::Framing;
-use super::head::{Head, HeadScanner};
+use super::head::{ScannedHead, HeadScanner};
 use super::limits::Limits;
 use super::violation::Violation;
 
 /// What became of bytes that were scanned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Step {
+pub struct ScanResult {
     /// So many of them, from the first, may pass. Scan the others again when there are more.
     pub pass: usize,
     /// Why no more.
-    pub stop: Stop,
+    pub stop: StopReason,
 }
 
 /// Why a scan ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stop {
+pub enum StopReason {
     /// What is left, if anything, is part of a head.
     More,
     /// A request to switch protocols: whether what is left is HTTP depends on the answer.
@@ -32,20 +32,20 @@ pub enum Stop {
 #[derive(Clone, Debug)]
 pub struct RequestScanner {
     limits: Limits,
-    state: State,
+    state: RequestState,
     heads: u32,
     /// The request in progress asks to switch protocols.
     is_upgrade: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum State {
+enum RequestState {
     Head(HeadScanner),
     Length(u64),
     Chunked(ChunkScanner),
     Upgrade,
-    Refused(Violation),
-    Broken(Violation),
+    InvalidHead(Violation),
+    InvalidBody(Violation),
 }
 
 impl RequestScanner {
@@ -54,7 +54,7 @@ impl RequestScanner {
     pub fn new(limits: Limits) -> Self {
         Self {
             limits,
-            state: State::Head(HeadScanner::for_requests()),
+            state: RequestState::Head(HeadScanner::for_requests()),
             heads: 0,
             is_upgrade: false,
         }
@@ -64,61 +64,61 @@ impl RequestScanner {
     ///
     /// A request whose body breaks a rule right after its head is refused as a whole: then no part of it
     /// goes further.
-    pub fn scan(&mut self, bytes: &[u8]) -> Step {
+    pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut pass = 0;
         let mut head_at = None;
         loop {
             let rest = bytes.get(pass..).unwrap_or_default();
             let stop = match &mut self.state {
-                State::Head(head) => match head.scan(rest, &self.limits) {
+                RequestState::Head(head) => match head.scan(rest, &self.limits) {
                     Ok(Some(head)) => {
                         head_at = Some(pass);
                         pass += head.bytes;
                         self.begin_body(head);
                         continue;
                     }
-                    Ok(None) => Stop::More,
+                    Ok(None) => StopReason::More,
                     Err(violation) => {
-                        self.state = State::Refused(violation);
-                        Stop::Refused(violation)
+                        self.state = RequestState::InvalidHead(violation);
+                        StopReason::Refused(violation)
                     }
                 },
-                State::Length(left) => {
-                    pass += take(left, rest.len());
+                RequestState::Length(left) => {
+                    pass += consume(left, rest.len());
                     if *left == 0 {
                         self.end_body();
                         continue;
                     }
-                    Stop::More
+                    StopReason::More
                 }
-                State::Chunked(chunks) => {
+                RequestState::Chunked(chunks) => {
                     let (taken, result) = chunks.scan(rest, &self.limits);
                     pass += taken;
                     if let Err(violation) = result {
                         if let Some(at) = head_at {
-                            return self.refuse_whole(at, violation);
+                            return self.reject_request(at, violation);
                         }
-                        self.state = State::Broken(violation);
-                        Stop::Broken(violation)
-                    } else if chunks.is_over() {
+                        self.state = RequestState::InvalidBody(violation);
+                        StopReason::Broken(violation)
+                    } else if chunks.is_done() {
                         self.end_body();
                         continue;
                     } else {
-                        Stop::More
+                        StopReason::More
                     }
                 }
-                State::Upgrade => Stop::Upgrade,
-                State::Refused(violation) => Stop::Refused(*violation),
-                State::Broken(violation) => Stop::Broken(*violation),
+                RequestState::Upgrade => StopReason::Upgrade,
+                RequestState::InvalidHead(violation) => StopReason::Refused(*violation),
+                RequestState::InvalidBody(violation) => StopReason::Broken(*violation),
             };
-            return Step { pass, stop };
+            return ScanResult { pass, stop };
         }
     }
 
     /// The switch of protocols was declined: what follows is HTTP.
     pub fn decline_upgrade(&mut self) {
-        if self.state == State::Upgrade {
-            self.state = State::Head(HeadScanner::for_requests());
+        if self.state == RequestState::Upgrade {
+            self.state = RequestState::Head(HeadScanner::for_requests());
         }
     }
 
@@ -137,31 +137,31 @@ impl RequestScanner {
     /// A body has begun, and not ended.
     #[must_use]
     pub fn is_in_body(&self) -> bool {
-        matches!(self.state, State::Length(_) | State::Chunked(_))
+        matches!(self.state, RequestState::Length(_) | RequestState::Chunked(_))
     }
 
-    fn refuse_whole(&mut self, pass: usize, violation: Violation) -> Step {
+    fn reject_request(&mut self, pass: usize, violation: Violation) -> ScanResult {
         self.heads = self.heads.wrapping_sub(1);
-        self.state = State::Refused(violation);
-        let stop = Stop::Refused(violation);
-        Step { pass, stop }
+        self.state = RequestState::InvalidHead(violation);
+        let stop = StopReason::Refused(violation);
+        ScanResult { pass, stop }
     }
 
-    fn begin_body(&mut self, head: Head) {
+    fn begin_body(&mut self, head: ScannedHead) {
         self.heads = self.heads.wrapping_add(1);
         self.is_upgrade = head.has_upgrade;
         match head.framing {
             Framing::None | Framing::Length(0) => self.end_body(),
-            Framing::Length(length) => self.state = State::Length(length),
-            Framing::Chunked => self.state = State::Chunked(ChunkScanner::default()),
+            Framing::Length(length) => self.state = RequestState::Length(length),
+            Framing::Chunked => self.state = RequestState::Chunked(ChunkScanner::default()),
         }
     }
 
     fn end_body(&mut self) {
         self.state = if std::mem::take(&mut self.is_upgrade) {
-            State::Upgrade
+            RequestState::Upgrade
         } else {
-            State::Head(HeadScanner::for_requests())
+            RequestState::Head(HeadScanner::for_requests())
         };
     }
 }
@@ -170,22 +170,22 @@ impl RequestScanner {
 #[derive(Clone, Debug)]
 pub struct ResponseScanner {
     limits: Limits,
-    state: Answer,
+    state: ResponseState,
     /// The response answers a HEAD.
-    is_bodiless: bool,
+    is_head: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Answer {
-    Unasked,
+enum ResponseState {
+    Idle,
     Head(HeadScanner),
     Length(u64),
     Chunked(ChunkScanner),
     /// A body until the connection ends.
-    Rest,
+    UntilClose,
     /// Another protocol until the connection ends.
     Switched,
-    Broken(Violation),
+    Failed(Violation),
 }
 
 impl ResponseScanner {
@@ -198,101 +198,101 @@ impl ResponseScanner {
         };
         Self {
             limits,
-            state: Answer::Unasked,
-            is_bodiless: false,
+            state: ResponseState::Idle,
+            is_head: false,
         }
     }
 
     /// The next response answers a request that is now sent: a HEAD, or another.
     pub fn ask(&mut self, is_head: bool) {
-        if self.state == Answer::Unasked {
-            self.is_bodiless = is_head;
-            self.state = Answer::Head(HeadScanner::for_responses());
+        if self.state == ResponseState::Idle {
+            self.is_head = is_head;
+            self.state = ResponseState::Head(HeadScanner::for_responses());
         }
     }
 
     /// No response is awaited: the last one has arrived whole, or none was asked for.
     #[must_use]
     pub fn is_unasked(&self) -> bool {
-        self.state == Answer::Unasked
+        self.state == ResponseState::Idle
     }
 
     /// What is sent now is not HTTP any more.
     #[must_use]
     pub fn has_switched(&self) -> bool {
-        self.state == Answer::Switched
+        self.state == ResponseState::Switched
     }
 
     /// Goes on with `bytes`: those that the last step did not let pass, and new ones.
-    pub fn scan(&mut self, bytes: &[u8]) -> Step {
+    pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut pass = 0;
         loop {
             let rest = bytes.get(pass..).unwrap_or_default();
             let violation = match &mut self.state {
-                Answer::Unasked if rest.is_empty() => return more(pass),
-                Answer::Unasked => Violation::Unexpected,
-                Answer::Head(head) => match head.scan(rest, &self.limits) {
+                ResponseState::Idle if rest.is_empty() => return need_more(pass),
+                ResponseState::Idle => Violation::Unexpected,
+                ResponseState::Head(head) => match head.scan(rest, &self.limits) {
                     Ok(Some(head)) => {
                         pass += head.bytes;
                         self.begin_body(head);
                         continue;
                     }
-                    Ok(None) => return more(pass),
+                    Ok(None) => return need_more(pass),
                     Err(violation) => violation,
                 },
-                Answer::Length(left) => {
-                    pass += take(left, rest.len());
+                ResponseState::Length(left) => {
+                    pass += consume(left, rest.len());
                     if *left > 0 {
-                        return more(pass);
+                        return need_more(pass);
                     }
-                    self.state = Answer::Unasked;
+                    self.state = ResponseState::Idle;
                     continue;
                 }
-                Answer::Chunked(chunks) => {
+                ResponseState::Chunked(chunks) => {
                     let (taken, result) = chunks.scan(rest, &self.limits);
                     pass += taken;
                     match result {
                         Err(violation) => violation,
-                        Ok(()) if chunks.is_over() => {
-                            self.state = Answer::Unasked;
+                        Ok(()) if chunks.is_done() => {
+                            self.state = ResponseState::Idle;
                             continue;
                         }
-                        Ok(()) => return more(pass),
+                        Ok(()) => return need_more(pass),
                     }
                 }
-                Answer::Rest | Answer::Switched => return more(bytes.len()),
-                Answer::Broken(violation) => *violation,
+                ResponseState::UntilClose | ResponseState::Switched => return need_more(bytes.len()),
+                ResponseState::Failed(violation) => *violation,
             };
-            self.state = Answer::Broken(violation);
-            let stop = Stop::Broken(violation);
-            return Step { pass, stop };
+            self.state = ResponseState::Failed(violation);
+            let stop = StopReason::Broken(violation);
+            return ScanResult { pass, stop };
         }
     }
 
     /// RFC 9112 §6.3, the cases in their order.
-    fn begin_body(&mut self, head: Head) {
-        self.state = match (head.start.status, head.framing) {
-            (101, _) => Answer::Switched,
-            (..200, _) => Answer::Head(HeadScanner::for_responses()),
-            (204 | 304, _) => Answer::Unasked,
-            _ if self.is_bodiless => Answer::Unasked,
-            (_, Framing::Chunked) => Answer::Chunked(ChunkScanner::of_response()),
-            (_, Framing::Length(0)) => Answer::Unasked,
-            (_, Framing::Length(length)) => Answer::Length(length),
-            (_, Framing::None) => Answer::Rest,
+    fn begin_body(&mut self, head: ScannedHead) {
+        self.state = match (head.start_line.status, head.framing) {
+            (101, _) => ResponseState::Switched,
+            (..200, _) => ResponseState::Head(HeadScanner::for_responses()),
+            (204 | 304, _) => ResponseState::Idle,
+            _ if self.is_head => ResponseState::Idle,
+            (_, Framing::Chunked) => ResponseState::Chunked(ChunkScanner::for_response()),
+            (_, Framing::Length(0)) => ResponseState::Idle,
+            (_, Framing::Length(length)) => ResponseState::Length(length),
+            (_, Framing::None) => ResponseState::UntilClose,
         };
     }
 }
 
-fn more(pass: usize) -> Step {
-    Step {
+fn need_more(pass: usize) -> ScanResult {
+    ScanResult {
         pass,
-        stop: Stop::More,
+        stop: StopReason::More,
     }
 }
 
 /// Takes up to `available` bytes of those `left`, and answers how many.
-fn take(left: &mut u64, available: usize) -> usize {
+fn consume(left: &mut u64, available: usize) -> usize {
     let taken = usize::try_from(*left).unwrap_or(usize::MAX).min(available);
     *left -= taken as u64;
     taken

@@ -39,9 +39,9 @@ pub(crate) fn encoded(target: &[u8]) -> Option<Vec<u8>> {
         return None;
     }
     let mut encoded = Vec::with_capacity(target.len() + 16);
-    for (part, typed) in [(path, b"{}`"), (query, b"\"<>")] {
+    for (part, encode_set) in [(path, b"{}`"), (query, b"\"<>")] {
         for &byte in part {
-            if typed.contains(&byte) {
+            if encode_set.contains(&byte) {
                 encoded.extend_from_slice(format!("%{byte:02X}").as_bytes());
             } else {
                 encoded.push(byte);
@@ -83,12 +83,12 @@ pub(crate) fn authority_is_valid(authority: &[u8]) -> bool {
         .position(|&b| b == b':')
         .unwrap_or(authority.len());
     let (host, port) = authority.split_at(end);
-    let of_name = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_' | b'~');
-    (1..=HOST_BYTES_MAX).contains(&host.len()) && host.iter().all(of_name) && port_is_valid(port)
+    let is_host_byte = |b: &u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'.' | b'_' | b'~');
+    (1..=HOST_BYTES_MAX).contains(&host.len()) && host.iter().all(is_host_byte) && port_is_valid(port)
 }
 
-fn fits(bytes: &[u8], class: u8) -> bool {
-    bytes.iter().all(|&b| CLASSES[usize::from(b)] & class != 0)
+fn all_in_class(bytes: &[u8], class: u8) -> bool {
+    bytes.iter().all(|&b| CHAR_CLASSES[usize::from(b)] & class != 0)
 }
 
 /// Nothing, or a colon and a number up to 65,535; RFC 3986 §3.2.3 allows it to be empty.
@@ -124,7 +124,7 @@ fn check_absolute(target: &[u8]) -> Result<(), Violation> {
 fn check_path(target: &[u8]) -> Result<(), Violation> {
     let end = target.iter().position(|&b| b == b'?').unwrap_or(target.len());
     let (path, query) = target.split_at(end);
-    if fits(path, IN_PATH) && fits(query, IN_QUERY) && !has_overlong(path) {
+    if all_in_class(path, IN_PATH) && all_in_class(query, IN_QUERY) && !has_overlong(path) {
         Ok(())
     } else {
         Err(Violation::Target)
@@ -136,7 +136,7 @@ const IN_QUERY: u8 = 2;
 
 /// Beyond RFC 3986, browsers send `[ ] | ^` in paths, and `{ } \` and the backquote in queries as well. A
 /// fragment never belongs into a target.
-const CLASSES: [u8; 256] = {
+const CHAR_CLASSES: [u8; 256] = {
     let mut table = [0; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -204,15 +204,15 @@ mod tests {
 
     #[test]
     fn what_browsers_encode_is_encoded_for_other_clients_and_nothing_else() {
-        for (typed, expected) in [
+        for (encode_set, expected) in [
             ("/users/{id}/`", Some("/users/%7Bid%7D/%60")),
             ("/?q={\"a\":\"<b>\"}`", Some("/?q={%22a%22:%22%3Cb%3E%22}`")),
             ("http://a/{?\"?{", Some("http://a/%7B?%22?{")),
             ("/a\"<>|^[]%7b?%22|\\", None),
             ("/", None),
         ] {
-            let encoded = encoded(typed.as_bytes()).map(|target| String::from_utf8(target).unwrap());
-            assert_eq!(encoded.as_deref(), expected, "{typed}");
+            let encoded = encoded(encode_set.as_bytes()).map(|target| String::from_utf8(target).unwrap());
+            assert_eq!(encoded.as_deref(), expected, "{encode_set}");
         }
     }
 

@@ -17,13 +17,13 @@ mod send_body;
 use http::{HeaderMap, HeaderValue};
 
 pub(crate) use hpack::RecentValues;
-pub(crate) use read_budget::TurnLimited;
-pub(crate) use recv_body::{Inflow, Inflows};
-pub(crate) use responder::Reply;
-pub(crate) use send_body::{Outflow, SendTimer, reset_reason};
+pub(crate) use read_budget::BudgetedIo;
+pub(crate) use recv_body::{RecvBody, RecvBodies};
+pub(crate) use responder::Responder;
+pub(crate) use send_body::{BodySender, SendTimer, reset_reason};
 
 /// Disables h2's limit on buffered small DATA frames, which closes the whole connection when one reader falls behind. h2
-/// also never refunds frames that arrive for a reset stream. [`Inflows`] bounds the memory instead.
+/// also never refunds frames that arrive for a reset stream. [`RecvBodies`] bounds the memory instead.
 pub(crate) const DATA_FRAME_BUDGET: usize = usize::MAX;
 
 /// Maximum bytes of one stream that wait in h2 for the socket.

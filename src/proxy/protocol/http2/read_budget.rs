@@ -10,30 +10,30 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::recv_body::Inflows;
+use super::recv_body::RecvBodies;
 use crate::transport::write_through::write_through;
 
 /// Four frames of the default size, or about 6,500 frames of one byte.
-const TURN_BYTES_MAX: usize = 64 << 10;
+const POLL_BYTES_MAX: usize = 64 << 10;
 
-/// A transport that yields after [`TURN_BYTES_MAX`], until [`Inflows::end_turn`] is called.
-pub(crate) struct TurnLimited<T> {
+/// A transport that yields after [`POLL_BYTES_MAX`], until [`RecvBodies::end_poll`] is called.
+pub(crate) struct BudgetedIo<T> {
     io: T,
-    inflows: Rc<Inflows>,
+    bodies: Rc<RecvBodies>,
 }
 
-impl<T> TurnLimited<T> {
-    pub(crate) fn new(io: T, inflows: &Rc<Inflows>) -> Self {
-        let inflows = Rc::clone(inflows);
-        Self { io, inflows }
+impl<T> BudgetedIo<T> {
+    pub(crate) fn new(io: T, bodies: &Rc<RecvBodies>) -> Self {
+        let bodies = Rc::clone(bodies);
+        Self { io, bodies }
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for TurnLimited<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for BudgetedIo<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let read = this.inflows.turn_bytes();
-        if read.get() >= TURN_BYTES_MAX {
+        let read = this.bodies.poll_bytes();
+        if read.get() >= POLL_BYTES_MAX {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -44,4 +44,4 @@ impl<T: AsyncRead + Unpin> AsyncRead for TurnLimited<T> {
     }
 }
 
-write_through!(impl[T: AsyncWrite + Unpin] for TurnLimited<T>, to io);
+write_through!(impl[T: AsyncWrite + Unpin] for BudgetedIo<T>, to io);

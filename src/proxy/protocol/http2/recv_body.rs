@@ -18,8 +18,8 @@ const COMPACTION_INTERVAL_BYTES: usize = 16 << 10;
 
 /// The bodies being received on one connection.
 #[derive(Default)]
-pub(crate) struct Inflows {
-    streams: RefCell<Vec<Weak<RefCell<Received>>>>,
+pub(crate) struct RecvBodies {
+    streams: RefCell<Vec<Weak<RefCell<RecvState>>>>,
     /// Sum of all queues.
     queued_bytes: Cell<usize>,
     /// Sum of the queues that have no reader yet.
@@ -27,33 +27,33 @@ pub(crate) struct Inflows {
     /// Such queues have filled the connection window.
     is_blocked: Cell<bool>,
     /// Bytes read in this turn of the connection's task.
-    turn_bytes: Cell<usize>,
+    poll_bytes: Cell<usize>,
     /// Bytes read in earlier turns since the last compaction.
     uncompacted_bytes: Cell<usize>,
 }
 
 /// One body. Flow control credit returns to the peer only when the reader takes the data.
 #[derive(Clone)]
-pub(crate) struct Inflow {
-    received: Rc<RefCell<Received>>,
+pub(crate) struct RecvBody {
+    state: Rc<RefCell<RecvState>>,
     /// Remaining bytes according to `Content-Length`, which h2 enforces.
-    left: Option<u64>,
+    remaining: Option<u64>,
     has_data: bool,
 }
 
-struct Received {
+struct RecvState {
     stream: RecvStream,
-    connection: Rc<Inflows>,
+    connection: Rc<RecvBodies>,
     /// Data taken from h2 and not yet read: `blocks`, then `tail`.
     blocks: VecDeque<Bytes>,
     tail: BytesMut,
     queued_bytes: usize,
-    phase: Phase,
+    phase: ReadPhase,
     /// Its reader only discards it.
-    is_unwanted: bool,
+    is_discarded: bool,
 }
 
-enum Phase {
+enum ReadPhase {
     /// Nobody has read the body yet. With a waker, its request is not admitted and can be evicted.
     Waiting(Option<Waker>),
     /// Its request is to be rejected, to free the connection window.
@@ -61,33 +61,33 @@ enum Phase {
     Reading,
 }
 
-impl Inflows {
+impl RecvBodies {
     /// Registers `stream`, whose `Content-Length` is `length`.
-    pub(crate) fn receive(self: &Rc<Self>, stream: RecvStream, length: Option<u64>) -> Inflow {
-        let received = Rc::new(RefCell::new(Received {
+    pub(crate) fn register(self: &Rc<Self>, stream: RecvStream, length: Option<u64>) -> RecvBody {
+        let state = Rc::new(RefCell::new(RecvState {
             stream,
             connection: Rc::clone(self),
             blocks: VecDeque::new(),
             tail: BytesMut::new(),
             queued_bytes: 0,
-            phase: Phase::Waiting(None),
-            is_unwanted: false,
+            phase: ReadPhase::Waiting(None),
+            is_discarded: false,
         }));
         let mut streams = self.streams.borrow_mut();
         if streams.len() == streams.capacity() {
             streams.retain(|stream| stream.strong_count() > 0);
         }
-        streams.push(Rc::downgrade(&received));
-        Inflow {
-            received,
-            left: length,
+        streams.push(Rc::downgrade(&state));
+        RecvBody {
+            state,
+            remaining: length,
             has_data: true,
         }
     }
 
     /// Ends a turn of the connection's task, and compacts the streams if enough was read. Returns the bytes read in the turn.
-    pub(crate) fn end_turn(&self) -> usize {
-        let read = self.turn_bytes.take();
+    pub(crate) fn end_poll(&self) -> usize {
+        let read = self.poll_bytes.take();
         let uncompacted = self.uncompacted_bytes.take() + read;
         if uncompacted < COMPACTION_INTERVAL_BYTES {
             self.uncompacted_bytes.set(uncompacted);
@@ -123,15 +123,15 @@ impl Inflows {
             return;
         }
         let streams: Vec<_> = self.streams.borrow().iter().filter_map(Weak::upgrade).collect();
-        let any = |test: fn(&Received) -> bool| streams.iter().any(|stream| test(&stream.borrow()));
-        if any(|body| matches!(body.phase, Phase::Evicted)) || !any(Received::is_starving) {
+        let any = |test: fn(&RecvState) -> bool| streams.iter().any(|stream| test(&stream.borrow()));
+        if any(|body| matches!(body.phase, ReadPhase::Evicted)) || !any(RecvState::needs_data) {
             return;
         }
         let mut bodies = streams.iter().rev().map(|stream| stream.borrow_mut());
         let newest =
-            bodies.find(|body| body.queued_bytes > 0 && matches!(body.phase, Phase::Waiting(Some(_))));
+            bodies.find(|body| body.queued_bytes > 0 && matches!(body.phase, ReadPhase::Waiting(Some(_))));
         if let Some(mut body) = newest
-            && let Phase::Waiting(Some(waker)) = std::mem::replace(&mut body.phase, Phase::Evicted)
+            && let ReadPhase::Waiting(Some(waker)) = std::mem::replace(&mut body.phase, ReadPhase::Evicted)
         {
             // The next resize decides whether that was enough.
             self.is_blocked.set(false);
@@ -139,12 +139,12 @@ impl Inflows {
         }
     }
 
-    pub(super) fn turn_bytes(&self) -> &Cell<usize> {
-        &self.turn_bytes
+    pub(super) fn poll_bytes(&self) -> &Cell<usize> {
+        &self.poll_bytes
     }
 }
 
-impl Inflow {
+impl RecvBody {
     /// Returns the next data or the trailers.
     pub(crate) fn poll_frame(
         &mut self,
@@ -159,74 +159,74 @@ impl Inflow {
 
     /// Ready when the request, which is not admitted yet, must be rejected so that admitted ones can receive their bodies.
     pub(crate) fn poll_evicted(&self, cx: &Context<'_>) -> Poll<()> {
-        match &mut self.received.borrow_mut().phase {
-            Phase::Evicted => return Poll::Ready(()),
-            Phase::Waiting(waker) => *waker = Some(cx.waker().clone()),
-            Phase::Reading => {}
+        match &mut self.state.borrow_mut().phase {
+            ReadPhase::Evicted => return Poll::Ready(()),
+            ReadPhase::Waiting(waker) => *waker = Some(cx.waker().clone()),
+            ReadPhase::Reading => {}
         }
         self.unblock();
         Poll::Pending
     }
 
     /// Ends the period of [`Self::poll_evicted`].
-    pub(crate) fn protect(&self) {
-        if let phase @ (Phase::Waiting(_) | Phase::Evicted) = &mut self.received.borrow_mut().phase {
-            *phase = Phase::Waiting(None);
+    pub(crate) fn disable_eviction(&self) {
+        if let phase @ (ReadPhase::Waiting(_) | ReadPhase::Evicted) = &mut self.state.borrow_mut().phase {
+            *phase = ReadPhase::Waiting(None);
         }
     }
 
     /// Marks the body as discarded, so that no other is evicted for it.
-    pub(crate) fn decline(&self) {
-        self.received.borrow_mut().is_unwanted = true;
+    pub(crate) fn mark_discarded(&self) {
+        self.state.borrow_mut().is_discarded = true;
     }
 
     fn unblock(&self) {
-        let connection = Rc::clone(&self.received.borrow().connection);
+        let connection = Rc::clone(&self.state.borrow().connection);
         connection.unblock();
     }
 
     fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
-        let mut received = self.received.borrow_mut();
-        received.start_reading();
+        let mut state = self.state.borrow_mut();
+        state.start_reading();
         if self.has_data {
-            let data = match received.pop() {
+            let data = match state.pop() {
                 Some(data) => Some(data),
-                None => ready!(received.stream.poll_data(cx)).transpose()?,
+                None => ready!(state.stream.poll_data(cx)).transpose()?,
             };
             if let Some(data) = data {
-                received.stream.flow_control().release_capacity(data.len())?;
-                self.left = self.left.map(|left| left.saturating_sub(data.len() as u64));
+                state.stream.flow_control().release_capacity(data.len())?;
+                self.remaining = self.remaining.map(|remaining| remaining.saturating_sub(data.len() as u64));
                 return Poll::Ready(Some(Ok(Frame::data(data))));
             }
             self.has_data = false;
         }
-        let trailers = ready!(received.stream.poll_trailers(cx))?;
+        let trailers = ready!(state.stream.poll_trailers(cx))?;
         Poll::Ready(trailers.map(|trailers| Ok(Frame::trailers(trailers))))
     }
 
     /// Whether the peer has ended the stream and everything was read.
     pub(crate) fn is_end_stream(&self) -> bool {
-        let received = self.received.borrow();
-        received.queued_bytes == 0 && received.stream.is_end_stream()
+        let state = self.state.borrow();
+        state.queued_bytes == 0 && state.stream.is_end_stream()
     }
 
     pub(crate) fn size_hint(&self) -> SizeHint {
-        self.left.map_or_else(SizeHint::default, SizeHint::with_exact)
+        self.remaining.map_or_else(SizeHint::default, SizeHint::with_exact)
     }
 }
 
-impl Received {
+impl RecvState {
     fn start_reading(&mut self) {
-        if !matches!(std::mem::replace(&mut self.phase, Phase::Reading), Phase::Reading) {
+        if !matches!(std::mem::replace(&mut self.phase, ReadPhase::Reading), ReadPhase::Reading) {
             self.connection
                 .waiting_bytes
                 .update(|total| total - self.queued_bytes);
         }
     }
 
-    fn is_starving(&self) -> bool {
-        matches!(self.phase, Phase::Reading)
-            && !self.is_unwanted
+    fn needs_data(&self) -> bool {
+        matches!(self.phase, ReadPhase::Reading)
+            && !self.is_discarded
             && self.queued_bytes == 0
             && !self.stream.is_end_stream()
     }
@@ -269,14 +269,14 @@ impl Received {
     fn set_queued(&mut self, bytes: usize) {
         let change = |total| total - self.queued_bytes + bytes;
         self.connection.queued_bytes.update(change);
-        if !matches!(self.phase, Phase::Reading) {
+        if !matches!(self.phase, ReadPhase::Reading) {
             self.connection.waiting_bytes.update(change);
         }
         self.queued_bytes = bytes;
     }
 }
 
-impl Drop for Received {
+impl Drop for RecvState {
     fn drop(&mut self) {
         if self.queued_bytes > 0 {
             // The other direction may keep the stream open for long, and with it this part of the connection window.

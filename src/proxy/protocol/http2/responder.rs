@@ -16,34 +16,34 @@ use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
 const INTERIM_MAX: u8 = 16;
 
 /// The half of a stream that goes to the client, until the response begins.
-pub(crate) struct Reply(Mutex<Before>);
+pub(crate) struct Responder(Mutex<ResponderState>);
 
-struct Before {
+struct ResponderState {
     /// `None` once the response has begun, or the stream was reset. h2 keeps a stream for as long as anybody has this.
     stream: Option<SendResponse<Bytes>>,
     /// Interim responses so far.
-    interim: u8,
+    interim_count: u8,
 }
 
-impl Reply {
+impl Responder {
     pub(crate) fn new(stream: SendResponse<Bytes>) -> Self {
-        Self(Mutex::new(Before {
+        Self(Mutex::new(ResponderState {
             stream: Some(stream),
-            interim: 0,
+            interim_count: 0,
         }))
     }
 
     /// Sends an interim response (RFC 9110 §15.2), unless the response has begun or there were too many.
-    pub(crate) fn inform(&self, status: StatusCode, headers: HeaderMap) {
-        let mut before = self.before();
-        if before.interim >= INTERIM_MAX {
+    pub(crate) fn send_interim(&self, status: StatusCode, headers: HeaderMap) {
+        let mut state = self.lock();
+        if state.interim_count >= INTERIM_MAX {
             return;
         }
-        before.interim += 1;
+        state.interim_count += 1;
         let mut response = Response::new(());
         *response.status_mut() = status;
         *response.headers_mut() = headers;
-        let sent = before
+        let sent = state
             .stream
             .as_mut()
             .map(|stream| stream.send_informational(response));
@@ -54,12 +54,12 @@ impl Reply {
 
     /// Passes on what an upstream says before its response, such as 103 (Early Hints): RFC 9110 §15.2. A 100 and a 101 are
     /// between the two of us.
-    pub(crate) fn hint(&self, status: StatusCode, headers: &HeaderMap) {
+    pub(crate) fn forward_interim(&self, status: StatusCode, headers: &HeaderMap) {
         if !matches!(status, StatusCode::CONTINUE | StatusCode::SWITCHING_PROTOCOLS) {
             let mut headers = headers.clone();
             remove_hop_by_hop(&mut headers);
             super::detach_values(&mut headers);
-            self.inform(status, headers);
+            self.send_interim(status, headers);
         }
     }
 
@@ -67,29 +67,29 @@ impl Reply {
     ///
     /// # Errors
     /// It cannot be sent, and the stream is reset.
-    pub(crate) fn respond(&self, head: Response<()>, is_whole: bool) -> Result<SendStream<Bytes>, h2::Error> {
-        let Some(mut stream) = self.before().stream.take() else {
+    pub(crate) fn respond(&self, head: Response<()>, end_of_stream: bool) -> Result<SendStream<Bytes>, h2::Error> {
+        let Some(mut stream) = self.lock().stream.take() else {
             return Err(Reason::STREAM_CLOSED.into());
         };
-        let sent = stream.send_response(head, is_whole);
+        let sent = stream.send_response(head, end_of_stream);
         sent.inspect_err(|_| stream.send_reset(Reason::INTERNAL_ERROR))
     }
 
     /// Ends the stream in place of a response.
     pub(crate) fn reset(&self, reason: Reason) {
-        if let Some(mut stream) = self.before().stream.take() {
+        if let Some(mut stream) = self.lock().stream.take() {
             stream.send_reset(reason);
         }
     }
 
     /// Ready when the client gives up on its request.
     pub(crate) fn poll_reset(&self, cx: &mut Context<'_>) -> Poll<()> {
-        let mut before = self.before();
-        let stream = before.stream.as_mut();
+        let mut state = self.lock();
+        let stream = state.stream.as_mut();
         stream.map_or(Poll::Pending, |stream| stream.poll_reset(cx).map(drop))
     }
 
-    fn before(&self) -> MutexGuard<'_, Before> {
+    fn lock(&self) -> MutexGuard<'_, ResponderState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

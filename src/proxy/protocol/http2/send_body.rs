@@ -25,7 +25,7 @@ pub(crate) trait SendTimer {
     /// Called while the stream is blocked. Ready when it is to be reset.
     fn poll_expired(&mut self, cx: &mut Context<'_>) -> Poll<()>;
     /// Called after `bytes` were passed to h2.
-    fn sent(&mut self, bytes: usize);
+    fn record_sent(&mut self, bytes: usize);
 }
 
 /// Waits without a limit.
@@ -34,14 +34,14 @@ impl SendTimer for () {
         Poll::Pending
     }
 
-    fn sent(&mut self, _: usize) {}
+    fn record_sent(&mut self, _: usize) {}
 }
 
 /// The sending half of a stream.
-pub(crate) struct Outflow<T> {
+pub(crate) struct BodySender<T> {
     stream: SendStream<Bytes>,
     timer: T,
-    untracked: u8,
+    untracked_frames: u8,
     backlog: Option<Arc<Backlog>>,
 }
 
@@ -49,18 +49,18 @@ pub(crate) struct Outflow<T> {
 #[derive(Default)]
 struct Backlog {
     frames: AtomicUsize,
-    sender: AtomicWaker,
+    waker: AtomicWaker,
 }
 
 /// A frame that counts toward a backlog until h2 drops it.
-struct Tracked(Bytes, Arc<Backlog>);
+struct TrackedFrame(Bytes, Arc<Backlog>);
 
-impl<T: SendTimer> Outflow<T> {
+impl<T: SendTimer> BodySender<T> {
     pub(crate) fn new(stream: SendStream<Bytes>, timer: T) -> Self {
         Self {
             stream,
             timer,
-            untracked: 0,
+            untracked_frames: 0,
             backlog: None,
         }
     }
@@ -115,7 +115,7 @@ impl<T: SendTimer> Outflow<T> {
             self.stream.reserve_capacity(data.len());
             let capacity = poll_fn(|cx| self.poll_capacity(cx)).await?;
             let part = data.split_to(capacity.min(data.len()));
-            self.timer.sent(part.len());
+            self.timer.record_sent(part.len());
             let part = self.track(part);
             self.stream.send_data(part, is_last && data.is_empty())?;
         }
@@ -123,7 +123,7 @@ impl<T: SendTimer> Outflow<T> {
     }
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, h2::Error>> {
-        if self.backlog.as_ref().is_none_or(|backlog| backlog.has_room(cx)) {
+        if self.backlog.as_ref().is_none_or(|backlog| backlog.has_capacity(cx)) {
             let capacity = self.stream.capacity();
             if capacity > 0 {
                 return Poll::Ready(Ok(capacity));
@@ -141,13 +141,13 @@ impl<T: SendTimer> Outflow<T> {
         if data.len() >= SMALL_FRAME_BYTES {
             return data;
         }
-        if self.untracked < UNTRACKED_FRAMES {
-            self.untracked += 1;
+        if self.untracked_frames < UNTRACKED_FRAMES {
+            self.untracked_frames += 1;
             return data;
         }
         let backlog = self.backlog.get_or_insert_default();
         backlog.frames.fetch_add(1, Relaxed);
-        Bytes::from_owner(Tracked(data, Arc::clone(backlog)))
+        Bytes::from_owner(TrackedFrame(data, Arc::clone(backlog)))
     }
 
     /// Fails if the peer has reset the stream, and otherwise registers the task for that event.
@@ -173,25 +173,25 @@ pub(crate) fn reset_reason(error: &(dyn Error + 'static)) -> Reason {
 }
 
 impl Backlog {
-    fn has_room(&self, cx: &Context<'_>) -> bool {
-        let has_room = self.frames.load(Relaxed) < SMALL_FRAMES_MAX;
-        if !has_room {
+    fn has_capacity(&self, cx: &Context<'_>) -> bool {
+        let has_capacity = self.frames.load(Relaxed) < SMALL_FRAMES_MAX;
+        if !has_capacity {
             // The connection runs on this thread, so no frame is dropped between the check and the registration.
-            self.sender.register(cx.waker());
+            self.waker.register(cx.waker());
         }
-        has_room
+        has_capacity
     }
 }
 
-impl AsRef<[u8]> for Tracked {
+impl AsRef<[u8]> for TrackedFrame {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for Tracked {
+impl Drop for TrackedFrame {
     fn drop(&mut self) {
         self.1.frames.fetch_sub(1, Relaxed);
-        self.1.sender.wake();
+        self.1.waker.wake();
     }
 }

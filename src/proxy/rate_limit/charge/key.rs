@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use http::header::{COOKIE, HOST, HeaderMap, HeaderValue};
-use weir_config::Lacking;
+use weir_config::OnMissingKey;
 use weir_core::{
-    Combination, CountBy, FormText, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Missing, Rule,
-    Who,
+    CompositeKey, CountBy, FormEncoded, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, MissingPolicy, Rule,
+    Selector,
 };
 
-use super::Subject;
+use super::RequestAttrs;
 
 /// The key of one rule for the requests of one route.
-pub(super) struct PlannedKey {
+pub(super) struct KeyExtractor {
     count_by: CountBy,
-    missing: Missing,
+    missing: MissingPolicy,
     prefixes: IpPrefixes,
     /// Where it is the same for every request.
     fixed: Option<KeyHash>,
@@ -22,48 +22,48 @@ pub(super) struct PlannedKey {
     route: Option<Box<str>>,
     upstream: Option<Box<str>>,
     /// Set if the rule counts by group.
-    groups: Option<Box<Groups>>,
+    groups: Option<Box<GroupChooser>>,
 }
 
 /// Chooses the group that a consumer counts as.
-struct Groups {
+struct GroupChooser {
     /// The sorted names of all groups. A consumer refers to them by place.
     names: Arc<[String]>,
     /// The groups in the rule's `for`, which take precedence.
     preferred: Box<[usize]>,
 }
 
-impl Groups {
+impl GroupChooser {
     fn new(rule: &Rule, names: &Arc<[String]>) -> Self {
         let listed = if rule.overrides.is_some() {
             &rule.within
         } else {
             &rule.only
         };
-        let place = |who: &Who| match who {
-            Who::Group(name) => names.binary_search(name).ok(),
+        let index = |selector: &Selector| match selector {
+            Selector::Group(name) => names.binary_search(name).ok(),
             _ => None,
         };
         Self {
-            preferred: listed.iter().filter_map(place).collect(),
+            preferred: listed.iter().filter_map(index).collect(),
             names: Arc::clone(names),
         }
     }
 
-    fn of(&self, subject: &Subject<'_>) -> Option<&str> {
-        let own = &subject.caller.as_ref()?.consumer.groups;
-        let place = own
+    fn choose(&self, subject: &RequestAttrs<'_>) -> Option<&str> {
+        let groups = &subject.caller.as_ref()?.consumer.groups;
+        let index = groups
             .iter()
-            .find(|place| self.preferred.contains(place))
-            .or(own.first())?;
-        self.names.get(*place).map(String::as_str)
+            .find(|index| self.preferred.contains(index))
+            .or(groups.first())?;
+        self.names.get(*index).map(String::as_str)
     }
 }
 
-impl PlannedKey {
+impl KeyExtractor {
     pub(super) fn new(
         rule: &Rule,
-        general: IpPrefixes,
+        defaults: IpPrefixes,
         group_names: &Arc<[String]>,
         (route, upstream): (&str, Option<&str>),
         hasher: &IdentityHasher,
@@ -79,15 +79,15 @@ impl PlannedKey {
             route: has(CountBy::Route).then(|| route.into()),
             upstream: upstream.filter(|_| has(CountBy::Upstream)).map(Box::from),
             fixed: fixed.map(|identity| hasher.hash(&identity)),
-            prefixes: rule.prefixes(general),
+            prefixes: rule.prefixes(defaults),
             count_by: rule.count_by.clone(),
             missing: rule.missing,
             groups: (rule.count_by.key_parts().contains(&KeyPart::Group))
-                .then(|| Box::new(Groups::new(rule, group_names))),
+                .then(|| Box::new(GroupChooser::new(rule, group_names))),
         }
     }
 
-    pub(super) fn has_path(&self) -> bool {
+    pub(super) fn counts_by_path(&self) -> bool {
         self.count_by.parts().contains(&CountBy::Path)
     }
 
@@ -98,7 +98,7 @@ impl PlannedKey {
 
     /// The key that the request of `subject` counts under.
     #[inline]
-    pub(super) fn hash(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Result<KeyHash, Lacking> {
+    pub(super) fn hash(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Result<KeyHash, OnMissingKey> {
         match self.fixed {
             Some(key) => Ok(key),
             None => self.with_identity(subject, |identity| hasher.hash(identity)),
@@ -106,7 +106,7 @@ impl PlannedKey {
     }
 
     /// The key of the client's IP address.
-    pub(super) fn hash_of_address(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> KeyHash {
+    pub(super) fn address_hash(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> KeyHash {
         hasher.hash(&self.prefixes.identity(subject.client))
     }
 
@@ -114,15 +114,15 @@ impl PlannedKey {
     #[inline]
     pub(super) fn with_identity<R>(
         &self,
-        subject: &Subject<'_>,
+        subject: &RequestAttrs<'_>,
         read: impl FnOnce(&Identity<'_>) -> R,
-    ) -> Result<R, Lacking> {
+    ) -> Result<R, OnMissingKey> {
         let CountBy::Combination(combination) = &self.count_by else {
             return Ok(read(
                 &self.or_fallback(find(&self.count_by, subject, self), subject)?,
             ));
         };
-        let mut identities = [Identity::All; Combination::PARTS_MAX];
+        let mut identities = [Identity::All; CompositeKey::PARTS_MAX];
         let mut count = 0;
         for (identity, part) in identities.iter_mut().zip(combination.key_parts()) {
             *identity = self.or_fallback(self.find_part(part, subject), subject)?;
@@ -135,34 +135,34 @@ impl PlannedKey {
     }
 
     /// A group, a certificate and a model are identified by their text, like the headers in which upstreams receive them.
-    fn find_part<'s>(&'s self, part: &'s KeyPart, subject: &'s Subject<'_>) -> Result<Identity<'s>, Absent> {
+    fn find_part<'s>(&'s self, part: &'s KeyPart, subject: &'s RequestAttrs<'_>) -> Result<Identity<'s>, KeyError> {
         let name = match part {
             KeyPart::Basic(part) => return find(part, subject, self),
-            KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.of(subject)),
+            KeyPart::Group => self.groups.as_ref().and_then(|groups| groups.choose(subject)),
             KeyPart::ClientCert => subject.certificate.name.as_deref(),
             KeyPart::Model => subject.model,
         };
-        Ok(Identity::Header(name.ok_or(Absent::Missing)?.as_bytes()))
+        Ok(Identity::Header(name.ok_or(KeyError::Missing)?.as_bytes()))
     }
 
     #[inline]
     fn or_fallback<'s>(
         &self,
-        found: Result<Identity<'s>, Absent>,
-        subject: &Subject<'_>,
-    ) -> Result<Identity<'s>, Lacking> {
+        found: Result<Identity<'s>, KeyError>,
+        subject: &RequestAttrs<'_>,
+    ) -> Result<Identity<'s>, OnMissingKey> {
         match (found, self.missing) {
             (Ok(identity), _) => Ok(identity),
-            (Err(Absent::Missing), Missing::Skip) => Err(Lacking::Skip),
-            (Err(_), Missing::Deny) => Err(Lacking::Deny),
-            (Err(_), Missing::Ip | Missing::Skip) => Ok(self.prefixes.identity(subject.client)),
+            (Err(KeyError::Missing), MissingPolicy::Skip) => Err(OnMissingKey::Skip),
+            (Err(_), MissingPolicy::Deny) => Err(OnMissingKey::Deny),
+            (Err(_), MissingPolicy::Ip | MissingPolicy::Skip) => Ok(self.prefixes.identity(subject.client)),
         }
     }
 }
 
 /// Why a request has nothing to be counted by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Absent {
+enum KeyError {
     Missing,
     /// Several values that differ. Which one an upstream goes by is anybody's guess, so none may give a client a count of
     /// its own.
@@ -172,20 +172,20 @@ enum Absent {
 #[inline]
 fn find<'s>(
     part: &'s CountBy,
-    subject: &'s Subject<'_>,
-    key: &'s PlannedKey,
-) -> Result<Identity<'s>, Absent> {
-    let caller = || subject.caller.as_ref().ok_or(Absent::Missing);
+    subject: &'s RequestAttrs<'_>,
+    key: &'s KeyExtractor,
+) -> Result<Identity<'s>, KeyError> {
+    let caller = || subject.caller.as_ref().ok_or(KeyError::Missing);
     Ok(match part {
         CountBy::Ip => key.prefixes.identity(subject.client),
         // However the client writes it, and whatever HTTP it speaks.
         CountBy::Header(name) if *name == HOST => Identity::Header(subject.host.as_bytes()),
         CountBy::Header(name) => {
             let lines = subject.headers.get_all(name).iter();
-            Identity::Header(sole(lines.map(HeaderValue::as_bytes))?)
+            Identity::Header(unique_value(lines.map(HeaderValue::as_bytes))?)
         }
-        CountBy::Cookie(name) => Identity::Cookie(sole(cookies(subject.headers, name.as_bytes()))?),
-        CountBy::Query(name) => Identity::Query(sole(FormText::parameters(subject.query, name))?),
+        CountBy::Cookie(name) => Identity::Cookie(unique_value(cookies(subject.headers, name.as_bytes()))?),
+        CountBy::Query(name) => Identity::Query(unique_value(FormEncoded::parameters(subject.query, name))?),
         CountBy::Path => Identity::Path(subject.counted_path),
         CountBy::Method => Identity::Method(subject.method.as_str()),
         CountBy::Route => Identity::Route(key.route.as_deref().unwrap_or(subject.route)),
@@ -193,15 +193,15 @@ fn find<'s>(
             key.upstream
                 .as_deref()
                 .or(subject.upstream)
-                .ok_or(Absent::Missing)?,
+                .ok_or(KeyError::Missing)?,
         ),
         CountBy::Consumer => Identity::Consumer(&caller()?.consumer.name),
         CountBy::Credential => {
             let caller = caller()?;
-            let credential = caller.credential().ok_or(Absent::Missing)?;
+            let credential = caller.credential().ok_or(KeyError::Missing)?;
             Identity::Credential(credential.bytes(), &caller.consumer.name)
         }
-        CountBy::Claim(name) => Identity::Claim(caller()?.claim(name).ok_or(Absent::Missing)?),
+        CountBy::Claim(name) => Identity::Claim(caller()?.claim(name).ok_or(KeyError::Missing)?),
         // No combination has these, and no request a descriptor.
         CountBy::All | CountBy::Combination(_) | CountBy::Descriptor => Identity::All,
     })
@@ -209,12 +209,12 @@ fn find<'s>(
 
 /// The one value there is, be it repeated.
 #[inline]
-fn sole<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<T, Absent> {
-    let first = values.next().ok_or(Absent::Missing)?;
+fn unique_value<T: PartialEq>(mut values: impl Iterator<Item = T>) -> Result<T, KeyError> {
+    let first = values.next().ok_or(KeyError::Missing)?;
     if values.all(|other| other == first) {
         Ok(first)
     } else {
-        Err(Absent::Ambiguous)
+        Err(KeyError::Ambiguous)
     }
 }
 

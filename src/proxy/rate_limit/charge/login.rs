@@ -1,21 +1,21 @@
 //! Selects the rules that count failed authentication, before the caller is known.
 
 use http::{HeaderMap, StatusCode};
-use weir_config::{Lacking, RuleMatch, select};
+use weir_config::{OnMissingKey, RuleMatch, select};
 use weir_core::{IdentityHasher, Rule};
 
-use super::Subject;
+use super::RequestAttrs;
 use super::plan::{ChargePlan, Charges};
-use super::selector::Gate;
+use super::selector::RuleSelectors;
 
 /// The statuses of failed authentication and authorization.
-pub(crate) const FAILURES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
+pub(crate) const FAILURE_STATUSES: [StatusCode; 2] = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN];
 
-/// Whether `hits.statuses` of `rule` includes one of [`FAILURES`].
+/// Whether `hits.statuses` of `rule` includes one of [`FAILURE_STATUSES`].
 pub(super) fn counts_failures(rule: &Rule) -> bool {
     let hits = &rule.options.hits;
     let counts = |status: &StatusCode| hits.by_response(rule.hits, *status, &HeaderMap::new()) > 0;
-    hits.selects_statuses() && FAILURES.iter().any(counts)
+    hits.selects_statuses() && FAILURE_STATUSES.iter().any(counts)
 }
 
 impl ChargePlan {
@@ -28,23 +28,23 @@ impl ChargePlan {
     ///
     /// A client that `deny` or `missing: deny` would reject after authentication is charged too, in the second case by
     /// IP address. Otherwise it could guess without limit, and recognize a correct guess by its 403.
-    pub(crate) fn login_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Charges {
+    pub(crate) fn login_charges(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Charges {
         let mut charges = Charges::new();
-        let everywhere = Gate::matches(self.everywhere.as_deref(), subject);
+        let global = RuleSelectors::matches(self.global.as_deref(), subject);
         // A denylist takes precedence over exemptions.
-        let is_listed = self.is_listed(everywhere, subject);
+        let is_denied = self.is_denylisted(global, subject);
         let counted = |found| match found {
-            RuleMatch::Exempt if is_listed => RuleMatch::Applies,
+            RuleMatch::Exempt if is_denied => RuleMatch::Applies,
             RuleMatch::Denied => RuleMatch::Applies,
             found => found,
         };
         // Nothing is rejected.
         let _ = select(
-            counted(everywhere),
+            counted(global),
             &self.entries,
             |planned| counted(planned.matches(subject)),
             |planned| match planned.key.hash(subject, hasher) {
-                Err(Lacking::Deny) => Ok(planned.key.hash_of_address(subject, hasher)),
+                Err(OnMissingKey::Deny) => Ok(planned.key.address_hash(subject, hasher)),
                 found => found,
             },
             |planned, key| {

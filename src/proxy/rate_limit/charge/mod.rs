@@ -16,5 +16,5 @@ pub(crate) mod quota;
 mod selector;
 mod subject;
 
-pub(crate) use plan::{ChargePlan, Charges, RuleBook};
-pub(crate) use subject::Subject;
+pub(crate) use plan::{ChargePlan, Charges, RuleIndex};
+pub(crate) use subject::RequestAttrs;

@@ -5,63 +5,63 @@ use std::sync::Arc;
 
 use http::{HeaderMap, HeaderName};
 use smallvec::SmallVec;
-use weir_auth::{Directory, FIELDS as CONSUMER_HEADERS};
+use weir_auth::{ConsumerIndex, CONSUMER_HEADERS as CONSUMER_HEADERS};
 use weir_config::{
-    Barred, Candidate, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
-    headers_of_clients, headers_of_rule, select,
+    DenyReason, SelectableRule, Config, CounterNames, Forward, QuotaRule, RouteConfig, RuleDefinition, RuleMatch,
+    selector_headers, rule_headers, select,
 };
-use weir_core::clients::TraitsByRule;
+use weir_core::clients::PropertiesByRule;
 use weir_core::decide::{Charge, Rules};
 use weir_core::{CountBy, Hits, Identity, IdentityHasher, IpPrefixes, KeyHash, KeyPart, Rule, RuleScope};
 
-use crate::rate_limit::charge::key::PlannedKey;
+use crate::rate_limit::charge::key::KeyExtractor;
 use crate::rate_limit::charge::login;
-use crate::rate_limit::charge::selector::Gate;
-use crate::rate_limit::charge::subject::Subject;
+use crate::rate_limit::charge::selector::RuleSelectors;
+use crate::rate_limit::charge::subject::RequestAttrs;
 
 /// The charges of one request; four rules are decided without an allocation.
 pub(crate) type Charges = SmallVec<[Charge; 4]>;
 
 /// A rule with its place, and whom it concerns.
-type Listed = (usize, RuleDefinition, Option<Arc<Gate>>);
+type IndexedRule = (usize, RuleDefinition, Option<Arc<RuleSelectors>>);
 
 /// The rules in force in the order of the configuration, and whom they concern.
-pub(crate) struct RuleBook<'c> {
-    rules: Vec<Listed>,
+pub(crate) struct RuleIndex<'c> {
+    rules: Vec<IndexedRule>,
     /// Where those stand that are for some routes or for one upstream, by its name, and those for all.
-    of_routes: HashMap<String, Vec<usize>>,
-    of_upstreams: HashMap<String, Vec<usize>>,
-    of_all: Vec<usize>,
-    everywhere: Option<Arc<Gate>>,
-    /// The headers that `everywhere` reads.
-    everywhere_headers: Vec<HeaderName>,
+    by_route: HashMap<String, Vec<usize>>,
+    by_upstream: HashMap<String, Vec<usize>>,
+    unscoped: Vec<usize>,
+    global: Option<Arc<RuleSelectors>>,
+    /// The headers that `global` reads.
+    global_headers: Vec<HeaderName>,
     /// Without any authentication, consumer headers pass through, for example from a gateway in front.
     sets_consumer_headers: bool,
     prefixes: IpPrefixes,
     names: &'c CounterNames,
     config: &'c Config,
-    traits: TraitsByRule,
+    traits: PropertiesByRule,
     /// Empty unless a rule counts by group.
     group_names: Arc<[String]>,
 }
 
-impl<'c> RuleBook<'c> {
+impl<'c> RuleIndex<'c> {
     /// Collects the settings of the active rules, with the consumers of `directory`.
-    pub(crate) fn new(whole: &'c Config, in_force: &Rules, directory: &Directory) -> Self {
-        let (config, names) = (&whole.limits, &whole.counter_names);
-        let sets_consumer_headers = whole.routes.iter().any(|route| route.auth.is_some());
+    pub(crate) fn new(root: &'c Config, active: &Rules, directory: &ConsumerIndex) -> Self {
+        let (config, names) = (&root.limits, &root.counter_names);
+        let sets_consumer_headers = root.routes.iter().any(|route| route.auth.is_some());
         let named = config.rules.iter().enumerate();
         let order: HashMap<&str, usize> = named.map(|(at, rule)| (rule.name.as_str(), at)).collect();
-        let with_gate = |(place, rule): (usize, &Rule)| {
+        let with_selectors = |(rule_index, rule): (usize, &Rule)| {
             // A program can give the limiter rules that its configuration lacks.
             let configured = order.get(rule.name.as_str()).map(|at| config.rules[*at].clone());
             let rule = configured.unwrap_or_else(|| rule.clone().into());
-            let gate = Gate::new(&rule, directory);
-            (place, rule, gate)
+            let selectors = RuleSelectors::new(&rule, directory);
+            (rule_index, rule, selectors)
         };
-        let mut rules: Vec<_> = in_force.iter().map(with_gate).collect();
+        let mut rules: Vec<_> = active.iter().map(with_selectors).collect();
         rules.sort_by_key(|(_, rule, _)| order.get(rule.name.as_str()).copied());
-        let everywhere = Rule {
+        let global = Rule {
             exempt: config.exempt.clone(),
             deny: config.deny.clone(),
             ..Rule::new("", [])
@@ -69,19 +69,19 @@ impl<'c> RuleBook<'c> {
         let by_group = rules
             .iter()
             .any(|(_, rule, _)| rule.count_by.key_parts().contains(&KeyPart::Group));
-        let mut book = Self {
-            config: whole,
-            traits: whole.rule_traits(),
+        let mut rule_set = Self {
+            config: root,
+            traits: root.rule_traits(),
             group_names: if by_group {
                 directory.group_names().into()
             } else {
                 Arc::default()
             },
-            of_routes: HashMap::new(),
-            of_upstreams: HashMap::new(),
-            of_all: Vec::new(),
-            everywhere: Gate::new(&everywhere.into(), directory),
-            everywhere_headers: (headers_of_clients(&config.exempt).chain(headers_of_clients(&config.deny)))
+            by_route: HashMap::new(),
+            by_upstream: HashMap::new(),
+            unscoped: Vec::new(),
+            global: RuleSelectors::new(&global.into(), directory),
+            global_headers: (selector_headers(&config.exempt).chain(selector_headers(&config.deny)))
                 .cloned()
                 .collect(),
             sets_consumer_headers,
@@ -89,19 +89,19 @@ impl<'c> RuleBook<'c> {
             rules,
             names,
         };
-        for (at, (_, rule, _)) in book.rules.iter().enumerate() {
+        for (at, (_, rule, _)) in rule_set.rules.iter().enumerate() {
             match &rule.scope {
-                RuleScope::Everything => book.of_all.push(at),
+                RuleScope::Everything => rule_set.unscoped.push(at),
                 RuleScope::Routes(names) => names
                     .iter()
-                    .for_each(|name| book.of_routes.entry(name.clone()).or_default().push(at)),
+                    .for_each(|name| rule_set.by_route.entry(name.clone()).or_default().push(at)),
                 RuleScope::Upstream(name) => {
                     let group = names.upstream_group(name).to_owned();
-                    book.of_upstreams.entry(group).or_default().push(at);
+                    rule_set.by_upstream.entry(group).or_default().push(at);
                 }
             }
         }
-        book
+        rule_set
     }
 
     /// Returns the headers among those `read` by rules that Weir sets on `route` after authentication.
@@ -128,52 +128,52 @@ impl<'c> RuleBook<'c> {
     ///
     /// One that counts by upstream has nothing to count where a route answers by itself, and one that counts by descriptor is
     /// the rate limit service's.
-    fn applying(&self, route: &str, upstream: Option<&str>) -> Vec<&Listed> {
-        let of_route = self.of_routes.get(route);
-        let of_upstream = upstream.and_then(|name| self.of_upstreams.get(self.names.upstream_group(name)));
+    fn applicable(&self, route: &str, upstream: Option<&str>) -> Vec<&IndexedRule> {
+        let of_route = self.by_route.get(route);
+        let of_upstream = upstream.and_then(|name| self.by_upstream.get(self.names.upstream_group(name)));
         let named = of_route.into_iter().chain(of_upstream).flatten();
-        let mut places: Vec<_> = self.of_all.iter().chain(named).copied().collect();
-        places.sort_unstable();
+        let mut indexes: Vec<_> = self.unscoped.iter().chain(named).copied().collect();
+        indexes.sort_unstable();
         // A rule may name a route twice.
-        places.dedup();
-        let counts = |(_, rule, _): &&Listed| {
+        indexes.dedup();
+        let counts = |(_, rule, _): &&IndexedRule| {
             rule.count_by.parts().iter().all(|part| match part {
                 CountBy::Upstream => upstream.is_some(),
                 CountBy::Descriptor => false,
                 _ => true,
             })
         };
-        let rules = places.into_iter().filter_map(|at| self.rules.get(at));
+        let rules = indexes.into_iter().filter_map(|at| self.rules.get(at));
         rules.filter(counts).collect()
     }
 
     /// Orders `rules` for the requests of a route and an upstream.
     fn plan(
         &self,
-        rules: &[&Listed],
+        rules: &[&IndexedRule],
         (route, upstream): (&str, Option<&str>),
         hasher: &IdentityHasher,
-    ) -> Vec<Planned> {
-        let (mut sets, mut places) = (Vec::<Vec<Planned>>::new(), HashMap::new());
+    ) -> Vec<PlannedRule> {
+        let (mut sets, mut indexes) = (Vec::<Vec<PlannedRule>>::new(), HashMap::new());
         let keys = (
             self.names.route_key(route),
             upstream.map(|name| self.names.upstream_key(name)),
         );
-        for (place, rule, gate) in rules {
-            let set = *places.entry(rule.set()).or_insert(sets.len());
+        for (rule_index, rule, selectors) in rules {
+            let set = *indexes.entry(rule.set()).or_insert(sets.len());
             if set == sets.len() {
                 sets.push(Vec::new());
             }
             let route_cost = rule.hits_by_route.get(route).copied();
-            sets[set].push(Planned {
-                rule: *place,
+            sets[set].push(PlannedRule {
+                rule_index: *rule_index,
                 hits: route_cost.unwrap_or(rule.hits),
                 has_route_cost: route_cost.is_some(),
-                key: PlannedKey::new(rule, self.prefixes, &self.group_names, keys, hasher),
-                gate: gate.clone(),
+                key: KeyExtractor::new(rule, self.prefixes, &self.group_names, keys, hasher),
+                selectors: selectors.clone(),
                 is_shadow: rule.options.shadow,
                 counts_failed_logins: login::counts_failures(rule),
-                set,
+                exclusion_set: set,
             });
         }
         let mut planned = Vec::with_capacity(rules.len());
@@ -184,12 +184,12 @@ impl<'c> RuleBook<'c> {
 
 /// The rules that apply to the requests of one route.
 pub(crate) struct ChargePlan {
-    pub(super) entries: Vec<Planned>,
-    pub(super) everywhere: Option<Arc<Gate>>,
+    pub(super) entries: Vec<PlannedRule>,
+    pub(super) global: Option<Arc<RuleSelectors>>,
     /// No rule has a way of its own to count or to deny.
-    decides_plainly: bool,
+    is_simple: bool,
     /// Fields of responses that speak to Weir alone.
-    hidden: Box<[HeaderName]>,
+    cost_headers: Box<[HeaderName]>,
     /// The headers that rules read and that authentication determines.
     identity_headers: Box<[HeaderName]>,
     /// Some rule records the name and the tier of every client.
@@ -199,40 +199,40 @@ pub(crate) struct ChargePlan {
     pub(super) quota: Option<Box<[QuotaRule]>>,
 }
 
-pub(super) struct Planned {
-    pub(super) rule: usize,
+pub(super) struct PlannedRule {
+    pub(super) rule_index: usize,
     hits: Hits,
     /// `hits` is the cost of this route.
     has_route_cost: bool,
-    pub(super) key: PlannedKey,
-    gate: Option<Arc<Gate>>,
+    pub(super) key: KeyExtractor,
+    selectors: Option<Arc<RuleSelectors>>,
     /// It refuses nobody.
     is_shadow: bool,
     /// It counts requests that fail authentication.
     pub(super) counts_failed_logins: bool,
     /// Equal for the rules that exclude one another.
-    set: usize,
+    exclusion_set: usize,
 }
 
-impl Candidate for Planned {
+impl SelectableRule for PlannedRule {
     fn is_shadow(&self) -> bool {
         self.is_shadow
     }
 
     fn excludes(&self, next: &Self) -> bool {
-        self.set == next.set
+        self.exclusion_set == next.exclusion_set
     }
 }
 
-impl Planned {
+impl PlannedRule {
     #[inline]
-    pub(super) fn matches(&self, subject: &Subject<'_>) -> RuleMatch {
-        Gate::matches(self.gate.as_deref(), subject)
+    pub(super) fn matches(&self, subject: &RequestAttrs<'_>) -> RuleMatch {
+        RuleSelectors::matches(self.selectors.as_deref(), subject)
     }
 
     pub(super) fn charge(&self, key: KeyHash) -> Charge {
         Charge {
-            rule: self.rule,
+            rule: self.rule_index,
             hits: self.hits,
             key,
         }
@@ -243,31 +243,31 @@ impl ChargePlan {
     /// The charges that the rules of `book` make to requests of `route` for `upstream`, in their order, but that those which
     /// exclude one another stand together.
     pub(crate) fn new(
-        book: &RuleBook<'_>,
+        rule_set: &RuleIndex<'_>,
         (route, upstream): (&RouteConfig, Option<&str>),
         hasher: &IdentityHasher,
     ) -> Self {
-        let applying = book.applying(&route.name, upstream);
-        let quota = book.config.extensions.is_quota_route(route).then(|| {
-            let rules = book.config.quota_rules(route).into_iter();
+        let applicable = rule_set.applicable(&route.name, upstream);
+        let quota = rule_set.config.extensions.is_quota_route(route).then(|| {
+            let rules = rule_set.config.quota_rules(route).into_iter();
             rules.filter_map(|(_, listed)| listed.ok()).collect()
         });
-        let is_tracked = |(_, rule, _): &&Listed| {
-            book.traits
+        let is_tracked = |(_, rule, _): &&IndexedRule| {
+            rule_set.traits
                 .get(&rule.name)
-                .is_some_and(|it| it.reports || it.tracks_tier)
+                .is_some_and(|it| it.reports_usage || it.tracks_tier)
         };
-        let read = applying.iter().flat_map(|(_, rule, _)| headers_of_rule(rule));
-        let read = read.map(|(_, name)| name).chain(&book.everywhere_headers);
+        let read = applicable.iter().flat_map(|(_, rule, _)| rule_headers(rule));
+        let read = read.map(|(_, name)| name).chain(&rule_set.global_headers);
         Self {
-            entries: book.plan(&applying, (&route.name, upstream), hasher),
-            tracks_clients: applying.iter().any(is_tracked),
-            reads_model: applying.iter().any(|(_, rule, _)| rule.reads_model()),
+            entries: rule_set.plan(&applicable, (&route.name, upstream), hasher),
+            tracks_clients: applicable.iter().any(is_tracked),
+            reads_model: applicable.iter().any(|(_, rule, _)| rule.reads_model()),
             quota,
-            identity_headers: book.identity_headers(route, read),
-            everywhere: book.everywhere.clone(),
-            decides_plainly: applying.iter().all(|(_, rule, _)| rule.options.decides_plainly()),
-            hidden: applying
+            identity_headers: rule_set.identity_headers(route, read),
+            global: rule_set.global.clone(),
+            is_simple: applicable.iter().all(|(_, rule, _)| rule.options.decides_plainly()),
+            cost_headers: applicable
                 .iter()
                 .filter_map(|(_, rule, _)| rule.options.hits.hidden())
                 .cloned()
@@ -282,8 +282,8 @@ impl ChargePlan {
     }
 
     /// Whether all charges are decided at once, at their rules' hits.
-    pub(crate) fn decides_plainly(&self) -> bool {
-        self.decides_plainly
+    pub(crate) fn is_simple(&self) -> bool {
+        self.is_simple
     }
 
     /// Whether a rule depends on the model of an LLM request.
@@ -291,9 +291,9 @@ impl ChargePlan {
         self.reads_model
     }
 
-    /// Whether [`ChargePlan::hide`] removes any header.
-    pub(crate) fn hides_headers(&self) -> bool {
-        !self.hidden.is_empty()
+    /// Whether [`ChargePlan::remove_cost_headers`] removes any header.
+    pub(crate) fn has_cost_headers(&self) -> bool {
+        !self.cost_headers.is_empty()
     }
 
     /// Whether a rule records the name and the tier of every client.
@@ -303,71 +303,71 @@ impl ChargePlan {
     }
 
     /// Returns the cost of this route under the rule at `place`, if `hits.by_route` has one.
-    pub(crate) fn route_cost(&self, place: usize) -> Option<Hits> {
-        let planned = self.entries.iter().find(|planned| planned.rule == place)?;
+    pub(crate) fn route_cost(&self, rule_index: usize) -> Option<Hits> {
+        let planned = self.entries.iter().find(|planned| planned.rule_index == rule_index)?;
         planned.has_route_cost.then_some(planned.hits)
     }
 
     /// Takes out of a response what says only to Weir what it has cost.
-    pub(crate) fn hide(&self, headers: &mut HeaderMap) {
-        for name in &self.hidden {
+    pub(crate) fn remove_cost_headers(&self, headers: &mut HeaderMap) {
+        for name in &self.cost_headers {
             headers.remove(name);
         }
     }
 
     /// No rule applies, and nobody is refused.
     pub(crate) fn is_empty(&self) -> bool {
-        self.entries.is_empty() && self.everywhere.is_none() && self.quota.is_none()
+        self.entries.is_empty() && self.global.is_none() && self.quota.is_none()
     }
 
     /// Whether the rules apply to, spare and refuse requests for one path as those for the other.
-    pub(crate) fn concerns_alike(&self, one: &str, other: &str) -> bool {
-        self.gates().all(|gate| gate.concerns_alike(one, other))
+    pub(crate) fn treats_equally(&self, one: &str, other: &str) -> bool {
+        self.all_selectors().all(|selectors| selectors.treats_equally(one, other))
     }
 
     /// Whether this plan limits a request for the first of `paths` at least as `other` limits one for the second. `has_same_key`
     /// tells whether `by: path` counts them together.
     pub(crate) fn covers(&self, other: &Self, paths: (&str, &str), has_same_key: bool) -> bool {
-        let charges_alike = |(own, theirs): (&Planned, &Planned)| {
-            own.rule == theirs.rule
+        let covers_rule = |(own, theirs): (&PlannedRule, &PlannedRule)| {
+            own.rule_index == theirs.rule_index
                 && own.hits >= theirs.hits
                 && own.key.has_same_names(&theirs.key)
-                && (has_same_key || !own.key.has_path())
+                && (has_same_key || !own.key.counts_by_path())
         };
-        let covers_set = |own: &[Planned], theirs: &[Planned]| {
-            let mut gates = own.iter().filter_map(|planned| planned.gate.as_deref());
+        let covers_set = |own: &[PlannedRule], theirs: &[PlannedRule]| {
+            let mut all_selectors = own.iter().filter_map(|planned| planned.selectors.as_deref());
             own.len() == theirs.len()
-                && own.iter().zip(theirs).all(charges_alike)
-                && gates.all(|gate| match own {
-                    [_] => gate.covers(paths),
+                && own.iter().zip(theirs).all(covers_rule)
+                && all_selectors.all(|selectors| match own {
+                    [_] => selectors.covers(paths),
                     // Selecting one rule of a set excludes another, which may be stricter.
-                    _ => gate.concerns_alike(paths.0, paths.1),
+                    _ => selectors.treats_equally(paths.0, paths.1),
                 })
         };
         let mut enforced = other
             .sets()
             .filter(|set| !set.iter().all(|planned| planned.is_shadow));
-        self.everywhere.as_ref().is_none_or(|gate| gate.covers(paths))
+        self.global.as_ref().is_none_or(|selectors| selectors.covers(paths))
             && enforced.all(|theirs| self.sets().any(|own| covers_set(own, theirs)))
     }
 
     /// Returns the groups of rules that exclude one another.
-    fn sets(&self) -> impl Iterator<Item = &[Planned]> {
-        self.entries.chunk_by(Planned::excludes)
+    fn sets(&self) -> impl Iterator<Item = &[PlannedRule]> {
+        self.entries.chunk_by(PlannedRule::excludes)
     }
 
     /// Whether a rule selects, exempts or denies `directory` or a path in it.
-    pub(crate) fn names_path_in(&self, directory: &str) -> bool {
-        self.gates().any(|gate| gate.names_path_in(directory))
+    pub(crate) fn has_path_in(&self, directory: &str) -> bool {
+        self.all_selectors().any(|selectors| selectors.has_path_in(directory))
     }
 
     pub(crate) fn counts_by_path(&self) -> bool {
-        self.entries.iter().any(|planned| planned.key.has_path())
+        self.entries.iter().any(|planned| planned.key.counts_by_path())
     }
 
-    fn gates(&self) -> impl Iterator<Item = &Arc<Gate>> {
-        let gates = self.entries.iter().map(|planned| &planned.gate);
-        gates.chain([&self.everywhere]).flatten()
+    fn all_selectors(&self) -> impl Iterator<Item = &Arc<RuleSelectors>> {
+        let all_selectors = self.entries.iter().map(|planned| &planned.selectors);
+        all_selectors.chain([&self.global]).flatten()
     }
 
     /// The charges for the request of `subject`; none where it is spared. Rules that would refuse it, but only shadow,
@@ -377,47 +377,47 @@ impl ChargePlan {
     /// Why it is refused, and by the rule at which place; `None` for what holds everywhere.
     pub(crate) fn charges(
         &self,
-        subject: &Subject<'_>,
+        subject: &RequestAttrs<'_>,
         hasher: &IdentityHasher,
         shadowed: &mut SmallVec<[usize; 2]>,
-    ) -> Result<Charges, (Barred, Option<usize>)> {
+    ) -> Result<Charges, (DenyReason, Option<usize>)> {
         let mut charges = Charges::new();
         let selected = select(
-            Gate::matches(self.everywhere.as_deref(), subject),
+            RuleSelectors::matches(self.global.as_deref(), subject),
             &self.entries,
             |planned| planned.matches(subject),
             |planned| planned.key.hash(subject, hasher),
             |planned, key| match key {
                 Some(key) => charges.push(planned.charge(key)),
-                None => shadowed.push(planned.rule),
+                None => shadowed.push(planned.rule_index),
             },
         );
-        selected.map_err(|(barred, planned)| (barred, planned.map(|it| it.rule)))?;
+        selected.map_err(|(barred, planned)| (barred, planned.map(|it| it.rule_index)))?;
         Ok(charges)
     }
 
-    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `everywhere` is the
+    /// Returns whether any denylist selects the request, even that of a rule which another one excludes. `global` is the
     /// result of the lists for all rules.
-    pub(super) fn is_listed(&self, everywhere: RuleMatch, subject: &Subject<'_>) -> bool {
-        let denies = |planned: &Planned| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
-        everywhere == RuleMatch::Denied || self.entries.iter().any(denies)
+    pub(super) fn is_denylisted(&self, global: RuleMatch, subject: &RequestAttrs<'_>) -> bool {
+        let denies = |planned: &PlannedRule| !planned.is_shadow && planned.matches(subject) == RuleMatch::Denied;
+        global == RuleMatch::Denied || self.entries.iter().any(denies)
     }
 
     /// Tells `note` who the request is counted as by each of its `charges`, for the table that names keys to operators.
     #[cold]
-    pub(crate) fn identities(
+    pub(crate) fn for_each_identity(
         &self,
         charges: &[Charge],
-        subject: &Subject<'_>,
-        mut note: impl FnMut(&Charge, &Identity<'_>),
+        subject: &RequestAttrs<'_>,
+        mut visit: impl FnMut(&Charge, &Identity<'_>),
     ) {
         for charge in charges {
-            let planned = self.entries.iter().find(|planned| planned.rule == charge.rule);
+            let planned = self.entries.iter().find(|planned| planned.rule_index == charge.rule);
             if let Some(planned) = planned {
                 // What it lacks, it has lacked before.
                 let _ = planned
                     .key
-                    .with_identity(subject, |identity| note(charge, identity));
+                    .with_identity(subject, |identity| visit(charge, identity));
             }
         }
     }

@@ -1,14 +1,14 @@
 //! The response of a route with `respond.quota`: the limits of the caller.
 
 use serde::Serialize;
-use weir_config::{Lacking, QuotaRule, select};
+use weir_config::{OnMissingKey, QuotaRule, select};
 use weir_core::clients::family_name;
 use weir_core::decide::{Charge, Limiter, WindowState};
 use weir_core::{HeaderStyle, Hits, IdentityHasher, Rule, UnixMillis};
 
-use super::Subject;
+use super::RequestAttrs;
 use super::plan::{ChargePlan, Charges};
-use super::selector::Gate;
+use super::selector::RuleSelectors;
 
 #[derive(Default, Serialize)]
 struct Quota<'r> {
@@ -37,23 +37,23 @@ impl ChargePlan {
     /// Returns the first rule of each set that applies to `subject`, or `None` if a denylist rejects it.
     ///
     /// Unlike [`Self::charges`], it ignores `missing: deny`: a real request may have keys that the quota request lacks.
-    pub(crate) fn quota_charges(&self, subject: &Subject<'_>, hasher: &IdentityHasher) -> Option<Charges> {
+    pub(crate) fn quota_charges(&self, subject: &RequestAttrs<'_>, hasher: &IdentityHasher) -> Option<Charges> {
         let mut charges = Charges::new();
-        let everywhere = Gate::matches(self.everywhere.as_deref(), subject);
+        let global = RuleSelectors::matches(self.global.as_deref(), subject);
         let selected = select(
-            everywhere,
+            global,
             &self.entries,
             |planned| planned.matches(subject),
             |planned| match planned.key.hash(subject, hasher) {
-                Err(Lacking::Deny) => Ok(None),
+                Err(OnMissingKey::Deny) => Ok(None),
                 found => found.map(Some),
             },
             |planned, key| {
-                let (rule, hits) = (planned.rule, Hits::ONE);
+                let (rule, hits) = (planned.rule_index, Hits::ONE);
                 charges.extend(key.flatten().map(|key| Charge { rule, key, hits }));
             },
         );
-        (selected.is_ok() && !self.is_listed(everywhere, subject)).then_some(charges)
+        (selected.is_ok() && !self.is_denylisted(global, subject)).then_some(charges)
     }
 }
 
@@ -68,7 +68,7 @@ pub(crate) fn to_json(charges: impl Iterator<Item = Charge>, limiter: &Limiter, 
             if state.is_ban() {
                 ban = ban.max(Some(state.window.end));
             } else if rule.options.headers != Some(HeaderStyle::None) {
-                let counted = limiter.clients().used(charge.rule, charge.key, &state);
+                let counted = limiter.clients().used_hits(charge.rule, charge.key, &state);
                 quota.limits.push(LimitUsage::new(rule, &state, counted));
             }
         }

@@ -5,108 +5,108 @@ use std::sync::Arc;
 
 use http::HeaderName;
 use subtle::ConstantTimeEq as _;
-use weir_auth::{Callers, Directory};
-use weir_config::{RuleDefinition, RuleMatch, Selector};
+use weir_auth::{ConsumerSet, ConsumerIndex};
+use weir_config::{RuleDefinition, RuleMatch, RuleSelector};
 use weir_core::decide::Networks;
-use weir_core::{Who, is_model_match};
+use weir_core::{Selector, is_model_match};
 
-use super::Subject;
+use super::RequestAttrs;
 
 /// Whom a rule concerns.
-pub(super) struct Gate {
+pub(super) struct RuleSelectors {
     /// Each of them names whom it concerns; none: everybody.
-    only: Box<[Named]>,
-    exempt: Named,
-    deny: Named,
+    include: Box<[SelectorSet]>,
+    exempt: SelectorSet,
+    deny: SelectorSet,
 }
 
-impl Gate {
+impl RuleSelectors {
     /// Returns `None` if `rule` has no selectors, so that it costs nothing here.
-    pub(super) fn new(rule: &RuleDefinition, directory: &Directory) -> Option<Arc<Self>> {
+    pub(super) fn new(rule: &RuleDefinition, directory: &ConsumerIndex) -> Option<Arc<Self>> {
         let only = [&rule.only, &rule.within]
             .into_iter()
             .filter(|list| !list.is_empty());
         rule.selectors().next().map(|_| {
             Arc::new(Self {
-                only: only.map(|list| Named::new(list, directory)).collect(),
-                exempt: Named::new(&rule.exempt, directory),
-                deny: Named::new(&rule.deny, directory),
+                include: only.map(|list| SelectorSet::new(list, directory)).collect(),
+                exempt: SelectorSet::new(&rule.exempt, directory),
+                deny: SelectorSet::new(&rule.deny, directory),
             })
         })
     }
 
     /// Evaluates the lists of a rule with `gate` for the request of `subject`.
     #[inline]
-    pub(super) fn matches(gate: Option<&Self>, subject: &Subject<'_>) -> RuleMatch {
-        gate.map_or(RuleMatch::Applies, |gate| gate.look(subject))
+    pub(super) fn matches(selectors: Option<&Self>, subject: &RequestAttrs<'_>) -> RuleMatch {
+        selectors.map_or(RuleMatch::Applies, |selectors| selectors.evaluate(subject))
     }
 
     /// Whether each of its lists names both of two paths, or neither.
-    pub(super) fn concerns_alike(&self, one: &str, other: &str) -> bool {
-        let mut lists = self.only.iter().chain([&self.exempt, &self.deny]);
-        lists.all(|named| named.has_path(one) == named.has_path(other))
+    pub(super) fn treats_equally(&self, one: &str, other: &str) -> bool {
+        let mut lists = self.include.iter().chain([&self.exempt, &self.deny]);
+        lists.all(|set| set.has_path(one) == set.has_path(other))
     }
 
     /// Whether it selects and denies `path` if it does `other`, and exempts `path` only if it does `other`.
     pub(super) fn covers(&self, (path, other): (&str, &str)) -> bool {
-        let mut restricting = self.only.iter().chain([&self.deny]);
-        restricting.all(|named| named.has_path(path) || !named.has_path(other))
+        let mut restricting = self.include.iter().chain([&self.deny]);
+        restricting.all(|set| set.has_path(path) || !set.has_path(other))
             && (self.exempt.has_path(other) || !self.exempt.has_path(path))
     }
 
     /// Whether one of its lists has `directory` or a path in it.
-    pub(super) fn names_path_in(&self, directory: &str) -> bool {
+    pub(super) fn has_path_in(&self, directory: &str) -> bool {
         let mut paths = self
-            .only
+            .include
             .iter()
             .chain([&self.exempt, &self.deny])
-            .flat_map(|named| &named.paths);
+            .flat_map(|set| &set.paths);
         paths.any(|path| {
             path.strip_prefix(directory)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         })
     }
 
-    fn look(&self, subject: &Subject<'_>) -> RuleMatch {
-        RuleMatch::of(self.only.iter(), &self.exempt, &self.deny, |list| {
-            Some(list.has(subject))
+    fn evaluate(&self, subject: &RequestAttrs<'_>) -> RuleMatch {
+        RuleMatch::evaluate(self.include.iter(), &self.exempt, &self.deny, |list| {
+            Some(list.matches(subject))
         })
     }
 }
 
 /// Some who are named. Each look is a search, however many there are.
-struct Named {
+struct SelectorSet {
     networks: Networks,
-    callers: Callers,
+    callers: ConsumerSet,
     headers: Box<[(HeaderName, String)]>,
     /// In rising order.
     paths: Box<[String]>,
-    selectors: Box<[Selector]>,
+    extended: Box<[RuleSelector]>,
 }
 
-impl Named {
-    fn new(list: &[Selector], directory: &Directory) -> Self {
-        let named: &Vec<Who> = &list.iter().filter_map(Selector::who).cloned().collect();
-        let header = |who: &Who| match who {
-            Who::Header(name, value) => Some((name.clone(), value.clone())),
+impl SelectorSet {
+    fn new(list: &[RuleSelector], directory: &ConsumerIndex) -> Self {
+        let basic: &Vec<Selector> = &list.iter().filter_map(RuleSelector::as_basic).cloned().collect();
+        let header = |selector: &Selector| match selector {
+            Selector::Header(name, value) => Some((name.clone(), value.clone())),
             _ => None,
         };
-        let path = |who: &Who| match who {
-            Who::Path(path) => Some(path.clone()),
+        let path = |selector: &Selector| match selector {
+            Selector::Path(path) => Some(path.clone()),
             _ => None,
         };
-        let mut paths: Vec<String> = named.iter().filter_map(path).collect();
+        let mut paths: Vec<String> = basic.iter().filter_map(path).collect();
         paths.sort_unstable();
         Self {
-            networks: named.iter().flat_map(Who::networks).collect(),
-            callers: Callers::new(named, directory),
-            headers: named.iter().filter_map(header).collect(),
+            networks: basic.iter().flat_map(Selector::networks).collect(),
+            callers: ConsumerSet::new(basic, directory),
+            headers: basic.iter().filter_map(header).collect(),
             paths: paths.into_boxed_slice(),
-            selectors: list.iter().filter(|it| it.is_newer()).cloned().collect(),
+            extended: list.iter().filter(|it| it.is_extended()).cloned().collect(),
         }
     }
 
-    fn has(&self, subject: &Subject<'_>) -> bool {
+    fn matches(&self, subject: &RequestAttrs<'_>) -> bool {
         self.has_address(subject.client)
             || subject
                 .caller
@@ -114,14 +114,14 @@ impl Named {
                 .is_some_and(|caller| self.callers.has(caller))
             || self.has_header(subject)
             || self.has_path(subject.path)
-            || self.selectors.iter().any(|selector| match selector {
-                Selector::Who(_) => false,
-                Selector::Claim { name, value } => subject
+            || self.extended.iter().any(|selector| match selector {
+                RuleSelector::Basic(_) => false,
+                RuleSelector::Claim { name, value } => subject
                     .caller
                     .as_ref()
                     .is_some_and(|it| it.has_claim(name, value)),
-                Selector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
-                Selector::Model(pattern) => subject.model.is_some_and(|model| is_model_match(pattern, model)),
+                RuleSelector::ClientCert(name) => subject.certificate.name.as_deref() == Some(name),
+                RuleSelector::Model(pattern) => subject.model.is_some_and(|model| is_model_match(pattern, model)),
             })
     }
 
@@ -131,12 +131,12 @@ impl Named {
 
     fn has_path(&self, path: &str) -> bool {
         self.paths
-            .binary_search_by(|named| named.as_str().cmp(path))
+            .binary_search_by(|set| set.as_str().cmp(path))
             .is_ok()
     }
 
     /// The value may be a secret, so it is compared in constant time.
-    fn has_header(&self, subject: &Subject<'_>) -> bool {
+    fn has_header(&self, subject: &RequestAttrs<'_>) -> bool {
         self.headers.iter().any(|(name, value)| {
             let mut lines = subject.headers.get_all(name).iter();
             lines.any(|line| bool::from(line.as_bytes().ct_eq(value.as_bytes())))

@@ -8,7 +8,7 @@ use weir_auth::Caller;
 use crate::transport::tls::ClientCertificate;
 
 /// The identities that a request can be counted under.
-pub(crate) struct Subject<'r> {
+pub(crate) struct RequestAttrs<'r> {
     /// The client's address.
     pub(crate) client: IpAddr,
     /// Whom it is from, where the route asks.

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use http::{HeaderMap, HeaderValue, StatusCode};
-use weir_core::Tokens;
-use weir_core::decide::{Charge, Due, Reservation};
+use weir_core::LlmTokens;
+use weir_core::decide::{Charge, SyncAction, Reservation};
 
 use super::Metering;
 use super::metrics::Estimate;
 use crate::protocol::body::RequestBody;
-use crate::rate_limit::usage::{Scanner, UsageFilter};
-use crate::telemetry::access_log::{Entry, Usage};
+use crate::rate_limit::usage::{UsageScanner, UsageFilter};
+use crate::telemetry::access_log::{AccessEntry, Usage};
 
 /// The statuses of a proxy whose upstream was too slow: the standard one, and Cloudflare's.
 const PROXY_TIMEOUTS: [u16; 2] = [504, 524];
@@ -23,11 +23,11 @@ const TOKEN_COUNT_PATHS: [&str; 2] = ["/messages/count_tokens", "/responses/inpu
 
 /// How an exchange ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum ExchangeEnd {
     /// The upstream sent its whole response.
     Complete,
     /// The request did not reach a model.
-    Unserved,
+    NotServed,
     Interrupted(Estimate),
 }
 
@@ -41,16 +41,16 @@ pub(crate) struct Meter {
     is_compressed: bool,
     /// The request only counts the tokens of a prompt, so its response has no usage.
     is_token_count: bool,
-    scanner: Scanner,
+    scanner: UsageScanner,
     /// Set if Weir asked for the usage event, and the client did not.
     filter: Option<Box<UsageFilter>>,
     /// The charged tokens, once the holds are settled. Boxed, because open streams do not need it.
-    charged: Option<Box<(Tokens, Option<Estimate>)>>,
+    charged: Option<Box<(LlmTokens, Option<Estimate>)>>,
 }
 
-/// The charge under the rule at `place`.
+/// The charge under the rule at `rule_index`.
 struct RuleCharge {
-    place: usize,
+    rule_index: usize,
     /// The hold, and after settlement the cost.
     hits: u64,
     reservation: Option<Reservation>,
@@ -66,25 +66,25 @@ impl Meter {
             status: None,
             is_compressed: false,
             is_token_count: false,
-            scanner: Scanner::default(),
+            scanner: UsageScanner::default(),
             filter: None,
             charged: None,
         }
     }
 
     /// Takes over the `reservation` of `charge`.
-    pub(crate) fn hold(&mut self, charge: &Charge, reservation: Reservation) {
+    pub(crate) fn add_hold(&mut self, charge: &Charge, reservation: Reservation) {
         // Streams last for minutes, so spare capacity adds up.
         self.rules.reserve_exact(1);
         self.rules.push(RuleCharge {
-            place: charge.rule,
+            rule_index: charge.rule,
             hits: charge.hits.get().into(),
             reservation: Some(reservation),
         });
     }
 
     /// Records the requested `model`, the upstream's `path`, and whether Weir has added `include_usage` to the request.
-    pub(crate) fn expect(&mut self, model: &str, path: &str, has_added_usage: bool) {
+    pub(crate) fn record_request(&mut self, model: &str, path: &str, has_added_usage: bool) {
         self.is_token_count = TOKEN_COUNT_PATHS.iter().any(|end| path.ends_with(*end));
         self.scanner.expect_model(model);
         self.filter = has_added_usage.then(Box::default);
@@ -99,7 +99,7 @@ impl Meter {
         self.charged.is_some()
     }
 
-    pub(crate) fn scanner(&self) -> &Scanner {
+    pub(crate) fn scanner(&self) -> &UsageScanner {
         &self.scanner
     }
 
@@ -110,7 +110,7 @@ impl Meter {
     }
 
     /// Notes the head of the upstream's response. Each of its headers is in `headers` or in `lines`.
-    pub(crate) fn response_began(&mut self, status: StatusCode, headers: &HeaderMap, lines: &[u8]) {
+    pub(crate) fn record_response(&mut self, status: StatusCode, headers: &HeaderMap, lines: &[u8]) {
         let in_map = headers
             .get_all(CONTENT_ENCODING)
             .iter()
@@ -132,51 +132,51 @@ impl Meter {
         if self.is_settled() || self.is_compressed {
             return None;
         }
-        let filtered = (self.filter.as_mut()).map(|filter| filter.pass(&mut self.scanner, bytes, is_last));
+        let filtered = (self.filter.as_mut()).map(|filter| filter.filter(&mut self.scanner, bytes, is_last));
         if filtered.is_none() {
             self.scanner.feed(bytes);
         }
         if self.scanner.has_last_event() {
-            self.settle(Ending::Complete);
+            self.settle(ExchangeEnd::Complete);
         }
         filtered
     }
 
     /// Replaces the holds by the cost. Later calls have no effect.
-    pub(crate) fn settle(&mut self, ending: Ending) {
+    pub(crate) fn settle(&mut self, ending: ExchangeEnd) {
         if self.is_settled() {
             return;
         }
         let (tokens, estimate) = self.tokens(ending);
         self.charged = Some(Box::new((tokens, estimate)));
         let (parts, decider) = (self.scanner.observed().by_model(tokens), &self.metering.decider);
-        let mut due = Due::No;
+        let mut urgency = SyncAction::No;
         for charge in &mut self.rules {
             let (Some(rule), Some(reservation)) =
-                (self.metering.rule(charge.place), charge.reservation.take())
+                (self.metering.rule(charge.rule_index), charge.reservation.take())
             else {
                 continue;
             };
             let (cost, unpriced) = rule.usage.as_ref().map_or((0, None), |usage| usage.hits(&parts));
             // An estimate is at least the hold.
             charge.hits = estimate.map_or(cost, |_| cost.max(charge.hits));
-            due = due.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
+            urgency = urgency.max(decider.limiter().settle(reservation, &mut [], |_, _| charge.hits));
             if let Some(counts) = rule.counts.shard(self.worker as usize) {
-                counts.charged(charge.hits, estimate);
+                counts.record_cost(charge.hits, estimate);
                 // An estimate without a model is already reported as an estimate.
                 if let Some(model) = unpriced.filter(|model| !model.is_empty() || estimate.is_none()) {
                     counts.unpriced(model);
                 }
                 if matches!(estimate, Some(Estimate::Missing | Estimate::Compressed)) {
-                    counts.unreadable();
+                    counts.record_unreadable();
                 }
             }
         }
-        drop(decider.announce(due));
+        drop(decider.announce(urgency));
     }
 
     /// Adds the settled usage and costs to the access log.
-    pub(crate) fn log(&self, entry: &mut Entry) {
+    pub(crate) fn log(&self, entry: &mut AccessEntry) {
         let Some(&(tokens, estimate)) = self.charged.as_deref() else {
             return;
         };
@@ -185,30 +185,30 @@ impl Meter {
             tokens,
             estimated: estimate.map(Estimate::label),
         };
-        let named = |charge: &RuleCharge| Some((self.metering.rule(charge.place)?.name.clone(), charge.hits));
+        let named = |charge: &RuleCharge| Some((self.metering.rule(charge.rule_index)?.name.clone(), charge.hits));
         entry.add_usage(usage, self.rules.iter().filter_map(named));
     }
 
-    fn tokens(&self, ending: Ending) -> (Tokens, Option<Estimate>) {
+    fn tokens(&self, ending: ExchangeEnd) -> (LlmTokens, Option<Estimate>) {
         let observed = self.scanner.observed();
-        if let Some(tokens) = observed.reported(ending == Ending::Complete) {
+        if let Some(tokens) = observed.reported(ending == ExchangeEnd::Complete) {
             return (tokens, None);
         }
         let reason = match (ending, self.status) {
             // A model behind another proxy may still have run.
             (_, Some(status)) if PROXY_TIMEOUTS.contains(&status.as_u16()) => Estimate::Timeout,
-            (_, Some(status)) if status.as_u16() >= 300 => return (Tokens::default(), None),
+            (_, Some(status)) if status.as_u16() >= 300 => return (LlmTokens::default(), None),
             // Providers do not bill an error without output, whatever its status.
-            _ if observed.has_error && observed.text_bytes == 0 => return (Tokens::default(), None),
+            _ if observed.has_error && observed.text_bytes == 0 => return (LlmTokens::default(), None),
             _ if observed.has_error => Estimate::Aborted,
-            (Ending::Unserved, _) => return (Tokens::default(), None),
+            (ExchangeEnd::NotServed, _) => return (LlmTokens::default(), None),
             _ if self.is_compressed => Estimate::Compressed,
-            (Ending::Interrupted(reason), _) => reason,
-            (Ending::Complete, _) if observed.is_cut_short() => Estimate::Aborted,
-            (Ending::Complete, _) if self.is_token_count && observed.text_bytes == 0 => {
-                return (Tokens::default(), None);
+            (ExchangeEnd::Interrupted(reason), _) => reason,
+            (ExchangeEnd::Complete, _) if observed.is_truncated() => Estimate::Aborted,
+            (ExchangeEnd::Complete, _) if self.is_token_count && observed.text_bytes == 0 => {
+                return (LlmTokens::default(), None);
             }
-            (Ending::Complete, _) => Estimate::Missing,
+            (ExchangeEnd::Complete, _) => Estimate::Missing,
         };
         (observed.estimated(self.request_bytes.get()), Some(reason))
     }

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use http::{HeaderMap, StatusCode};
 use weir_core::decide::Rules;
 use weir_core::{RequestHits, UnixMillis};
-use weir_node::{Tallies, Tally};
+use weir_node::{ShardedMap, Sharded};
 use weir_telemetry::clock::wall_clock;
-use weir_telemetry::problem::NOTICE;
+use weir_telemetry::problem::EVENT_TTL;
 
 use crate::telemetry::metrics::{Count, label_enum};
 
@@ -31,11 +31,11 @@ label_enum! {
 }
 
 /// The counters of all rules with reported costs. They last as long as their rule.
-pub(crate) struct CostCounts(Tallies<String, RuleCounts>);
+pub(crate) struct CostCounts(ShardedMap<String, RuleCostCounts>);
 
 /// The counters of one rule on one worker.
 #[derive(Default)]
-pub(crate) struct RuleCounts {
+pub(crate) struct RuleCostCounts {
     cost: Count,
     estimates: [Count; Estimate::ALL.len()],
     /// The time of the last response whose cost could not be read.
@@ -48,15 +48,15 @@ pub(crate) struct RuleCounts {
     unpriced: Mutex<Option<(String, UnixMillis)>>,
 }
 
-impl RuleCounts {
-    pub(super) fn charged(&self, cost: u64, estimate: Option<Estimate>) {
+impl RuleCostCounts {
+    pub(super) fn record_cost(&self, cost: u64, estimate: Option<Estimate>) {
         self.cost.add(cost);
         if let Some(estimate) = estimate {
             self.estimates[estimate as usize].add(1);
         }
     }
 
-    pub(super) fn unreadable(&self) {
+    pub(super) fn record_unreadable(&self) {
         self.unreadable_at.store(wall_clock().0, Relaxed);
     }
 
@@ -68,21 +68,21 @@ impl RuleCounts {
         );
         if last
             .as_ref()
-            .is_none_or(|(name, at)| name == model || at.plus(NOTICE) <= now)
+            .is_none_or(|(name, at)| name == model || at.plus(EVENT_TTL) <= now)
         {
             *last = Some((model.to_owned(), now));
         }
     }
 
     /// Counts the `cost` of a request under a rule with `hits.response_header`. There is no `response` after a disconnect.
-    pub(crate) fn charged_by_header(
+    pub(crate) fn record_header_cost(
         &self,
         cost: u64,
         hits: &RequestHits,
         response: Option<(StatusCode, &HeaderMap)>,
     ) {
         let Some((status, headers)) = response else {
-            return self.charged(cost, Some(Estimate::Disconnect));
+            return self.record_cost(cost, Some(Estimate::Disconnect));
         };
         let estimate = if hits.cost_in(headers).is_some() {
             self.headers_read.add(1);
@@ -91,7 +91,7 @@ impl RuleCounts {
             // `hits.statuses` excludes the response.
             None
         } else if hits.response_header.iter().any(|name| headers.contains_key(name)) {
-            self.unreadable();
+            self.record_unreadable();
             Some(Estimate::Invalid)
         } else if status == StatusCode::GATEWAY_TIMEOUT {
             Some(Estimate::Timeout)
@@ -101,13 +101,13 @@ impl RuleCounts {
             }
             Some(Estimate::Missing)
         };
-        self.charged(cost, estimate);
+        self.record_cost(cost, estimate);
     }
 }
 
 impl CostCounts {
     pub(crate) fn new(workers: usize) -> Self {
-        Self(Tallies::new(workers))
+        Self(ShardedMap::new(workers))
     }
 
     /// Removes the counters of other rules than `rules`.
@@ -116,8 +116,8 @@ impl CostCounts {
         self.0.retain(|name| names.contains(name));
     }
 
-    pub(super) fn of(&self, rule: &String) -> Arc<Tally<RuleCounts>> {
-        self.0.of(rule)
+    pub(super) fn for_rule(&self, rule: &String) -> Arc<Sharded<RuleCostCounts>> {
+        self.0.get_or_create(rule)
     }
 
     pub(crate) fn costs(&self) -> Vec<(String, u64)> {
@@ -130,13 +130,13 @@ impl CostCounts {
 
     /// Returns models that recently paid a fallback price: at most one for each rule and worker.
     pub(crate) fn unpriced_models(&self, now: UnixMillis) -> BTreeSet<String> {
-        let recent = |shard: &RuleCounts| {
+        let recent = |shard: &RuleCostCounts| {
             let last = shard
                 .unpriced
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone();
-            last.filter(|(_, at)| at.plus(NOTICE) > now)
+            last.filter(|(_, at)| at.plus(EVENT_TTL) > now)
                 .map(|(model, _)| model)
         };
         let models = self
@@ -156,7 +156,7 @@ impl CostCounts {
     /// Returns the rules that recently could not read a cost. An upstream may omit its cost header for ordinary requests, so a missing
     /// header counts only if none was ever read.
     pub(crate) fn unreadable_rules(&self, now: UnixMillis) -> Vec<String> {
-        let is_recent = |at: &AtomicU64| UnixMillis(at.load(Relaxed)).plus(NOTICE) > now;
+        let is_recent = |at: &AtomicU64| UnixMillis(at.load(Relaxed)).plus(EVENT_TTL) > now;
         let rules = self.0.read(|rule, shards| {
             let (mut is_unreadable, mut is_missing, mut was_read) = (false, false, false);
             for shard in shards {
@@ -169,7 +169,7 @@ impl CostCounts {
         rules.into_iter().flatten().collect()
     }
 
-    fn sums(&self, count: impl Fn(&RuleCounts) -> &Count) -> Vec<(String, u64)> {
+    fn sums(&self, count: impl Fn(&RuleCostCounts) -> &Count) -> Vec<(String, u64)> {
         self.0.read(|rule, shards| {
             let counts = shards.map(|shard| count(shard).get());
             (rule.clone(), counts.fold(0, u64::wrapping_add))

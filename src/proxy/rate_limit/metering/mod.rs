@@ -12,10 +12,10 @@ use std::sync::Arc;
 use weir_config::RuleDefinition;
 use weir_core::TokenCost;
 use weir_core::decide::Rules;
-use weir_node::{Decider, Tally};
+use weir_node::{Decider, Sharded};
 
-pub(crate) use meter::{Ending, Meter};
-pub(crate) use metrics::{CostCounts, Estimate, RuleCounts};
+pub(crate) use meter::{ExchangeEnd, Meter};
+pub(crate) use metrics::{CostCounts, Estimate, RuleCostCounts};
 
 /// The rules with reported costs, in the order of their places. A stream keeps only this part of its configuration generation.
 pub(crate) struct Metering {
@@ -27,7 +27,7 @@ struct MeteredRule {
     name: String,
     /// `None` for a cost in a response header.
     usage: Option<Arc<TokenCost>>,
-    counts: Arc<Tally<RuleCounts>>,
+    counts: Arc<Sharded<RuleCostCounts>>,
 }
 
 impl Metering {
@@ -39,38 +39,38 @@ impl Metering {
     ) -> Self {
         counts.retain(rules);
         let by_name: HashMap<_, _> = definitions.iter().map(|rule| (&rule.name, rule)).collect();
-        let metered = rules.iter().filter_map(|(place, rule)| {
+        let metered = rules.iter().filter_map(|(rule_index, rule)| {
             let usage = by_name.get(&rule.name).and_then(|it| it.usage.as_ref());
             let header = &rule.options.hits.response_header;
             let metered = (usage.is_some() || header.is_some()).then(|| MeteredRule {
                 name: rule.name.clone(),
                 usage: usage.cloned(),
-                counts: counts.of(&rule.name),
+                counts: counts.for_rule(&rule.name),
             });
-            Some((place, metered?))
+            Some((rule_index, metered?))
         });
         let rules = metered.collect();
         Self { decider, rules }
     }
 
     /// Returns whether the rule at `place` has `hits.usage`.
-    pub(crate) fn reads_usage(&self, place: usize) -> bool {
-        self.rule(place).is_some_and(|rule| rule.usage.is_some())
+    pub(crate) fn reads_usage(&self, rule_index: usize) -> bool {
+        self.rule(rule_index).is_some_and(|rule| rule.usage.is_some())
     }
 
     /// Returns whether the hits of the rule at `place` are millionths of a dollar.
-    pub(crate) fn counts_money(&self, place: usize) -> bool {
-        let usage = self.rule(place).and_then(|rule| rule.usage.as_deref());
+    pub(crate) fn counts_money(&self, rule_index: usize) -> bool {
+        let usage = self.rule(rule_index).and_then(|rule| rule.usage.as_deref());
         usage.is_some_and(TokenCost::is_money)
     }
 
     /// Returns the counters of `worker` for the rule at `place`, if its cost is reported.
-    pub(crate) fn counts(&self, place: usize, worker: usize) -> Option<&RuleCounts> {
-        self.rule(place)?.counts.shard(worker)
+    pub(crate) fn counts(&self, rule_index: usize, worker: usize) -> Option<&RuleCostCounts> {
+        self.rule(rule_index)?.counts.shard(worker)
     }
 
-    fn rule(&self, place: usize) -> Option<&MeteredRule> {
-        let at = self.rules.binary_search_by_key(&place, |(place, _)| *place);
+    fn rule(&self, rule_index: usize) -> Option<&MeteredRule> {
+        let at = self.rules.binary_search_by_key(&rule_index, |(rule_index, _)| *rule_index);
         Some(&self.rules[at.ok()?].1)
     }
 }

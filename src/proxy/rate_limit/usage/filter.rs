@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Framing, Scanner};
+use super::{Framing, UsageScanner};
 
 /// A usage event has about 500 bytes. A longer event than this passes.
 const HELD_BYTES_MAX: usize = 16 << 10;
@@ -10,17 +10,17 @@ const HELD_BYTES_MAX: usize = 16 << 10;
 /// Holds an event back until it ends or shows a choice. Clients cannot use an incomplete event, so this adds no delay.
 #[derive(Default)]
 pub struct UsageFilter {
-    held: Vec<u8>,
+    pending: Vec<u8>,
     /// A part of the current event has passed.
-    is_passing: bool,
+    is_forwarding: bool,
     /// The last byte ended an event, and whether that was removed.
-    ended: Option<bool>,
+    removed_last: Option<bool>,
 }
 
 impl UsageFilter {
     /// Feeds `bytes` to `scanner`, and returns the bytes for the client. `is_last` releases an incomplete event.
-    pub fn pass(&mut self, scanner: &mut Scanner, mut bytes: &[u8], is_last: bool) -> Bytes {
-        let mut output = std::mem::take(&mut self.held);
+    pub fn filter(&mut self, scanner: &mut UsageScanner, mut bytes: &[u8], is_last: bool) -> Bytes {
+        let mut output = std::mem::take(&mut self.pending);
         output.reserve(bytes.len());
         // The start of the bytes that may still be removed.
         let mut undecided = 0;
@@ -29,22 +29,22 @@ impl UsageFilter {
             let (rest, event) = scanner.step(bytes);
             output.extend_from_slice(&bytes[..bytes.len() - rest.len()]);
             bytes = rest;
-            let is_removed = event.map(|event| event.has_only_usage() && !self.is_passing);
+            let is_removed = event.map(|event| event.has_only_usage() && !self.is_forwarding);
             // The line feed of a final CRLF shares the fate of its event.
-            self.ended = is_removed.or(self.ended.filter(|_| ends_line));
-            self.is_passing = self.ended.is_none()
-                && (self.is_passing
+            self.removed_last = is_removed.or(self.removed_last.filter(|_| ends_line));
+            self.is_forwarding = self.removed_last.is_none()
+                && (self.is_forwarding
                     || scanner.json.document.has_output
-                    || scanner.framing == Framing::Plain
+                    || scanner.framing == Framing::Json
                     || output.len() - undecided > HELD_BYTES_MAX);
-            if self.ended == Some(true) {
+            if self.removed_last == Some(true) {
                 output.truncate(undecided);
-            } else if self.ended.is_some() || self.is_passing {
+            } else if self.removed_last.is_some() || self.is_forwarding {
                 undecided = output.len();
             }
         }
         if !is_last && !scanner.has_last_event() {
-            self.held = output.split_off(undecided);
+            self.pending = output.split_off(undecided);
         }
         output.into()
     }

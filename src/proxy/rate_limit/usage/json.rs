@@ -3,20 +3,20 @@
 //! It tracks only strings and nesting, and validates nothing: SDKs accept unpaired surrogates and `NaN`, so rejecting those would let a
 //! client avoid its charge through the model's output. Keys are compared as written, without decoding escapes.
 
-use super::observed::{Field, Observed, Position, ShortText};
+use super::observed::{UsageField, ObservedUsage, Position, ShortText};
 use super::string;
 
 /// The state between two parts of a document.
 #[derive(Clone, Default)]
-pub(super) struct Json {
+pub(super) struct JsonScanner {
     state: State,
     /// The open containers that have a meaning, outermost first. The longest path is `message.usage.iterations[]`.
     scopes: [Scope; 5],
     depth: u8,
     /// The number of other containers that are open inside the innermost scope.
-    nested: u32,
+    ignored_depth: u32,
     /// The meaning of the current value; `None` before a colon and in arrays.
-    role: Option<Role>,
+    role: Option<ValueRole>,
     /// The current key, or the current value if it is needed.
     token: ShortText,
     is_whole_body: bool,
@@ -70,20 +70,20 @@ enum Scope {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Role {
+enum ValueRole {
     Ignored,
     Model,
     EventType,
     Error,
     FinishReason,
-    Count(Field),
+    Count(UsageField),
     Text,
     /// Text in the Responses API, and a container of text in Anthropic's.
     Delta,
     Container(Scope),
 }
 
-impl Json {
+impl JsonScanner {
     /// Creates the state for a body that is one document.
     pub(super) fn for_whole_body() -> Self {
         Self {
@@ -94,19 +94,19 @@ impl Json {
 
     /// Abandons the current document, and returns its contents.
     pub(super) fn reset(&mut self) -> Document {
-        (self.state, self.depth, self.nested, self.role) = (State::Structure, 0, 0, None);
+        (self.state, self.depth, self.ignored_depth, self.role) = (State::Structure, 0, 0, None);
         self.token.clear();
         std::mem::take(&mut self.document)
     }
 
-    pub(super) fn feed(&mut self, mut bytes: &[u8], observed: &mut Observed) {
+    pub(super) fn feed(&mut self, mut bytes: &[u8], observed: &mut ObservedUsage) {
         while let Some((&byte, rest)) = bytes.split_first() {
             bytes = match self.state {
                 State::Structure => {
-                    self.structure(byte, observed);
+                    self.scan_structure(byte, observed);
                     rest
                 }
-                State::String { is_escaped } => self.string(bytes, is_escaped, observed),
+                State::String { is_escaped } => self.scan_string(bytes, is_escaped, observed),
             };
         }
     }
@@ -116,7 +116,7 @@ impl Json {
         innermost.map_or(Scope::Outside, |at| self.scopes[at])
     }
 
-    fn structure(&mut self, byte: u8, observed: &mut Observed) {
+    fn scan_structure(&mut self, byte: u8, observed: &mut ObservedUsage) {
         match byte {
             b'"' => {
                 self.token.clear();
@@ -133,46 +133,46 @@ impl Json {
                 self.close(observed);
             }
             b' ' | b'\t' | b'\r' | b'\n' => {}
-            _ if self.depth == 0 || matches!(self.role, Some(Role::Count(_))) => self.token.push(&[byte]),
+            _ if self.depth == 0 || matches!(self.role, Some(ValueRole::Count(_))) => self.token.push(&[byte]),
             _ => {}
         }
     }
 
     /// Reads up to the end of the string, and returns the remaining bytes.
-    fn string<'b>(&mut self, bytes: &'b [u8], mut is_escaped: bool, observed: &mut Observed) -> &'b [u8] {
+    fn scan_string<'b>(&mut self, bytes: &'b [u8], mut is_escaped: bool, observed: &mut ObservedUsage) -> &'b [u8] {
         let (content, rest) = string::split(bytes, &mut is_escaped);
         self.state = State::String { is_escaped };
-        self.content(content, observed);
+        self.record_content(content, observed);
         rest.inspect(|_| self.end_string(observed)).unwrap_or_default()
     }
 
-    fn content(&mut self, bytes: &[u8], observed: &mut Observed) {
+    fn record_content(&mut self, bytes: &[u8], observed: &mut ObservedUsage) {
         match self.role {
-            None | Some(Role::Model | Role::EventType) => self.token.push(bytes),
-            Some(Role::Text | Role::Delta) => {
+            None | Some(ValueRole::Model | ValueRole::EventType) => self.token.push(bytes),
+            Some(ValueRole::Text | ValueRole::Delta) => {
                 observed.text_bytes += bytes.len() as u64;
                 self.document.has_text |= !bytes.is_empty();
             }
-            Some(Role::Error) if !bytes.is_empty() => self.error(observed),
-            Some(Role::FinishReason) => observed.has_finish_reason |= !bytes.is_empty(),
+            Some(ValueRole::Error) if !bytes.is_empty() => self.record_error(observed),
+            Some(ValueRole::FinishReason) => observed.has_finish_reason |= !bytes.is_empty(),
             Some(_) => {}
         }
     }
 
-    fn error(&mut self, observed: &mut Observed) {
+    fn record_error(&mut self, observed: &mut ObservedUsage) {
         (observed.has_error, self.document.has_output) = (true, true);
     }
 
-    fn end_string(&mut self, observed: &mut Observed) {
+    fn end_string(&mut self, observed: &mut ObservedUsage) {
         self.state = State::Structure;
         match self.role {
-            Some(Role::Model) if !self.token.bytes().is_empty() => match observed.iterations.last_mut() {
+            Some(ValueRole::Model) if !self.token.bytes().is_empty() => match observed.iterations.last_mut() {
                 Some(iteration) if self.scope() == Scope::Iteration => iteration.model = self.token,
                 _ => observed.model = self.token,
             },
-            Some(Role::EventType) => {
+            Some(ValueRole::EventType) => {
                 if matches!(self.token.bytes(), b"error" | b"response.failed") {
-                    self.error(observed);
+                    self.record_error(observed);
                 }
                 self.document.is_last_event = matches!(
                     self.token.bytes(),
@@ -183,8 +183,8 @@ impl Json {
         }
     }
 
-    fn end_value(&mut self, observed: &mut Observed) {
-        if let Some(Role::Count(field)) = self.role.take()
+    fn end_value(&mut self, observed: &mut ObservedUsage) {
+        if let Some(ValueRole::Count(field)) = self.role.take()
             && let Some(count) = count(self.token.bytes())
         {
             if self.scope() == Scope::Iteration
@@ -198,18 +198,18 @@ impl Json {
         }
     }
 
-    fn open(&mut self, is_object: bool, observed: &mut Observed) {
+    fn open(&mut self, is_object: bool, observed: &mut ObservedUsage) {
         self.document.has_output |= self.scope() == Scope::Output;
-        if is_object && self.role == Some(Role::Error) {
-            self.error(observed);
+        if is_object && self.role == Some(ValueRole::Error) {
+            self.record_error(observed);
         }
         let scope = match self.role.take() {
-            _ if self.depth == 0 && self.nested == 0 && is_object => Scope::Root,
-            Some(Role::Delta | Role::Container(Scope::Output)) => Scope::Output,
-            Some(Role::Container(scope)) if is_object != (scope == Scope::Iterations) => scope,
-            None if is_object && self.nested == 0 && self.scope() == Scope::Iterations => Scope::Iteration,
+            _ if self.depth == 0 && self.ignored_depth == 0 && is_object => Scope::Root,
+            Some(ValueRole::Delta | ValueRole::Container(Scope::Output)) => Scope::Output,
+            Some(ValueRole::Container(scope)) if is_object != (scope == Scope::Iterations) => scope,
+            None if is_object && self.ignored_depth == 0 && self.scope() == Scope::Iterations => Scope::Iteration,
             _ => {
-                self.nested = self.nested.saturating_add(1);
+                self.ignored_depth = self.ignored_depth.saturating_add(1);
                 return self.token.clear();
             }
         };
@@ -224,15 +224,15 @@ impl Json {
         } else if scope == Scope::Iteration {
             observed.begin_iteration();
         }
-        if let Some(place) = self.scopes.get_mut(usize::from(self.depth)) {
-            *place = scope;
+        if let Some(slot) = self.scopes.get_mut(usize::from(self.depth)) {
+            *slot = scope;
             self.depth += 1;
         }
     }
 
-    fn close(&mut self, observed: &mut Observed) {
-        if self.nested > 0 {
-            self.nested -= 1;
+    fn close(&mut self, observed: &mut ObservedUsage) {
+        if self.ignored_depth > 0 {
+            self.ignored_depth -= 1;
             // OpenAI's chat streams end with `[DONE]`.
             if self.depth == 0 && self.token.bytes() == b"DONE" {
                 observed.position = Position::End;
@@ -249,7 +249,7 @@ impl Json {
         self.depth = self.depth.saturating_sub(1);
     }
 
-    fn role_of_key(&self) -> Role {
+    fn role_of_key(&self) -> ValueRole {
         use Scope::{
             Block, Fallback, InputDetails, Iteration, Iterations, Message, Output, Response, Root, Usage,
         };
@@ -258,30 +258,30 @@ impl Json {
                 Output,
                 b"content" | b"text" | b"thinking" | b"reasoning" | b"reasoning_content" | b"refusal"
                 | b"arguments" | b"partial_json",
-            ) => Role::Text,
-            (Output, b"finish_reason") => Role::FinishReason,
-            _ if self.nested > 0 => Role::Ignored,
-            (Root | Message | Response | Fallback | Iteration, b"model") => Role::Model,
-            (Root | Message | Response, b"usage") => Role::Container(Usage),
-            (Root, b"type") => Role::EventType,
-            (Root, b"error") => Role::Error,
-            (Root, b"content_block") => Role::Container(Block),
-            (Block, b"to") => Role::Container(Fallback),
-            (Root, b"message") => Role::Container(Message),
-            (Root, b"response") => Role::Container(Response),
-            (Root, b"delta") => Role::Delta,
-            (Root, b"choices" | b"content" | b"output") => Role::Container(Output),
-            (Usage, b"prompt_tokens") => Role::Count(Field::Prompt),
-            (Usage | Iteration, b"input_tokens") => Role::Count(Field::Input),
-            (Usage | Iteration, b"completion_tokens" | b"output_tokens") => Role::Count(Field::Output),
-            (Usage | Iteration, b"cache_read_input_tokens") => Role::Count(Field::CacheRead),
-            (Usage | Iteration, b"cache_creation_input_tokens") => Role::Count(Field::CacheWrite),
-            (Usage, b"total_tokens") => Role::Count(Field::Total),
-            (Usage, b"iterations") => Role::Container(Iterations),
-            (Usage, b"prompt_tokens_details" | b"input_tokens_details") => Role::Container(InputDetails),
-            (InputDetails, b"cached_tokens") => Role::Count(Field::IncludedCacheRead),
-            (InputDetails, b"cache_write_tokens") => Role::Count(Field::IncludedCacheWrite),
-            _ => Role::Ignored,
+            ) => ValueRole::Text,
+            (Output, b"finish_reason") => ValueRole::FinishReason,
+            _ if self.ignored_depth > 0 => ValueRole::Ignored,
+            (Root | Message | Response | Fallback | Iteration, b"model") => ValueRole::Model,
+            (Root | Message | Response, b"usage") => ValueRole::Container(Usage),
+            (Root, b"type") => ValueRole::EventType,
+            (Root, b"error") => ValueRole::Error,
+            (Root, b"content_block") => ValueRole::Container(Block),
+            (Block, b"to") => ValueRole::Container(Fallback),
+            (Root, b"message") => ValueRole::Container(Message),
+            (Root, b"response") => ValueRole::Container(Response),
+            (Root, b"delta") => ValueRole::Delta,
+            (Root, b"choices" | b"content" | b"output") => ValueRole::Container(Output),
+            (Usage, b"prompt_tokens") => ValueRole::Count(UsageField::Prompt),
+            (Usage | Iteration, b"input_tokens") => ValueRole::Count(UsageField::Input),
+            (Usage | Iteration, b"completion_tokens" | b"output_tokens") => ValueRole::Count(UsageField::Output),
+            (Usage | Iteration, b"cache_read_input_tokens") => ValueRole::Count(UsageField::CacheRead),
+            (Usage | Iteration, b"cache_creation_input_tokens") => ValueRole::Count(UsageField::CacheWrite),
+            (Usage, b"total_tokens") => ValueRole::Count(UsageField::Total),
+            (Usage, b"iterations") => ValueRole::Container(Iterations),
+            (Usage, b"prompt_tokens_details" | b"input_tokens_details") => ValueRole::Container(InputDetails),
+            (InputDetails, b"cached_tokens") => ValueRole::Count(UsageField::IncludedCacheRead),
+            (InputDetails, b"cache_write_tokens") => ValueRole::Count(UsageField::IncludedCacheWrite),
+            _ => ValueRole::Ignored,
         }
     }
 }

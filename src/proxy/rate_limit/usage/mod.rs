@@ -1,6 +1,6 @@
 //! Reads the requests and responses of the OpenAI and Anthropic APIs. Pure.
 //!
-//! The [`Scanner`] takes a response body in arbitrary parts, in bounded memory, and removes the framing of server-sent
+//! The [`UsageScanner`] takes a response body in arbitrary parts, in bounded memory, and removes the framing of server-sent
 //! events.
 //!
 //! - `json`: finds the values in each document.
@@ -21,19 +21,19 @@ mod string;
 mod tests;
 
 pub use filter::UsageFilter;
-use json::{Document, Json};
-pub use observed::{Field, Iteration, Observed, Position, ShortText};
-pub use request::{Call, CallError, Edit};
+use json::{Document, JsonScanner};
+pub use observed::{UsageField, Iteration, ObservedUsage, Position, ShortText};
+pub use request::{LlmRequest, LlmRequestError, BodyEdit};
 
 /// The start of a line with data (HTML standard, section 9.2.6).
 const DATA: &[u8] = b"data:";
 
 /// Scans one response body: a JSON document, or server-sent events with one document each.
 #[derive(Clone, Default)]
-pub struct Scanner {
+pub struct UsageScanner {
     framing: Framing,
-    json: Json,
-    observed: Observed,
+    json: JsonScanner,
+    observed: ObservedUsage,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ enum Framing {
     /// Only whitespace has arrived. The next byte selects the format, because some servers send a wrong `Content-Type`.
     #[default]
     Unknown,
-    Plain,
+    Json,
     /// So many bytes of the line match [`DATA`].
     FieldName(u8),
     Data,
@@ -50,7 +50,7 @@ enum Framing {
     AfterCarriageReturn,
 }
 
-impl Scanner {
+impl UsageScanner {
     /// Sets the model that applies until the response names one.
     pub fn expect_model(&mut self, model: &str) {
         self.observed.model.push(model.as_bytes());
@@ -71,15 +71,15 @@ impl Scanner {
         };
         let mut event = None;
         let (framing, rest) = match (self.framing, byte) {
-            (Framing::Plain, _) => {
+            (Framing::Json, _) => {
                 self.json.feed(bytes, &mut self.observed);
-                (Framing::Plain, &[][..])
+                (Framing::Json, &[][..])
             }
             // The last three are the bytes of a byte order mark.
             (Framing::Unknown, b' ' | b'\t' | b'\r' | b'\n' | 0xef | 0xbb | 0xbf) => (Framing::Unknown, rest),
             (Framing::Unknown, b'{') => {
-                self.json = Json::for_whole_body();
-                (Framing::Plain, bytes)
+                self.json = JsonScanner::for_whole_body();
+                (Framing::Json, bytes)
             }
             (Framing::AfterCarriageReturn, b'\n') => (Framing::FieldName(0), rest),
             (Framing::Unknown | Framing::AfterCarriageReturn, _) => (Framing::FieldName(0), bytes),
@@ -112,19 +112,19 @@ impl Scanner {
 
     /// Returns whether the model has finished, so that the rest of the body costs nothing more.
     #[must_use]
-    pub fn is_generated(&self) -> bool {
-        self.observed.has_finish_reason || self.framing == Framing::Plain
+    pub fn is_generation_done(&self) -> bool {
+        self.observed.has_finish_reason || self.framing == Framing::Json
     }
 
     /// Returns the values found so far.
     #[must_use]
-    pub fn observed(&self) -> &Observed {
+    pub fn observed(&self) -> &ObservedUsage {
         &self.observed
     }
 
     /// Returns whether the last event of a stream has arrived. SDKs may close the connection at that point.
     #[must_use]
     pub fn has_last_event(&self) -> bool {
-        self.observed.position == Position::End && self.framing != Framing::Plain
+        self.observed.position == Position::End && self.framing != Framing::Json
     }
 }

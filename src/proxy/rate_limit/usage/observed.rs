@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use weir_core::{TokenCost, Tokens};
+use weir_core::{TokenCost, LlmTokens};
 
 /// The usual ratio for English text and code.
 const BYTES_PER_TOKEN: u64 = 4;
@@ -11,8 +11,8 @@ const ITERATIONS_MAX: usize = 256;
 
 /// The values found in a response. Streams report cumulative counts, so a later value replaces an earlier one, unless it is zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observed {
-    /// The counts, indexed by [`Field`].
+pub struct ObservedUsage {
+    /// The counts, indexed by [`UsageField`].
     pub counts: [Option<u32>; 8],
     /// Anthropic's `usage.iterations`. Only they include compactions, advisors and models that declined.
     pub iterations: Vec<Iteration>,
@@ -35,13 +35,13 @@ pub struct Observed {
 pub struct Iteration {
     /// Empty for the model of the response.
     pub model: ShortText,
-    /// The counts of the first four [`Field`]s.
+    /// The counts of the first four [`UsageField`]s.
     pub counts: [u32; 4],
 }
 
 /// A count in a `usage` object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Field {
+pub enum UsageField {
     /// `input_tokens`.
     Input,
     /// `completion_tokens` or `output_tokens`.
@@ -79,23 +79,23 @@ pub struct ShortText {
     length: u8,
 }
 
-impl Observed {
+impl ObservedUsage {
     /// Returns the tokens of the whole request, if the response has reported them. `is_complete` is set once the body has ended.
     #[must_use]
-    pub fn reported(&self, is_complete: bool) -> Option<Tokens> {
+    pub fn reported(&self, is_complete: bool) -> Option<LlmTokens> {
         let has_ended = match self.position {
             Position::InDocument => false,
             Position::BetweenDocuments => is_complete,
             Position::End => true,
         };
         let has_output =
-            self.text_bytes == 0 || self.count(Field::Output).or(self.count(Field::Total)).is_some();
-        self.so_far()
+            self.text_bytes == 0 || self.count(UsageField::Output).or(self.count(UsageField::Total)).is_some();
+        self.tokens_so_far()
             .filter(|_| has_ended && has_output && !self.is_provisional)
     }
 
     /// Records a count. Servers write zero for counts that they do not repeat, and under the names of other APIs.
-    pub(super) fn set(&mut self, field: Field, count: u32) {
+    pub(super) fn set(&mut self, field: UsageField, count: u32) {
         let known = &mut self.counts[field as usize];
         *known = known.filter(|_| count == 0).or(Some(count));
     }
@@ -108,36 +108,36 @@ impl Observed {
 
     /// Divides the `total` of the request among its models. Tokens without a model of their own belong to that of the response.
     #[must_use]
-    pub fn by_model(&self, mut total: Tokens) -> Vec<(String, Tokens)> {
+    pub fn by_model(&self, mut total: LlmTokens) -> Vec<(String, LlmTokens)> {
         let mut parts = Vec::new();
         for iteration in self.iterations.iter().filter(|one| !one.model.bytes().is_empty()) {
-            let take = |left: &mut u64, field: Field| {
+            let take = |left: &mut u64, field: UsageField| {
                 let count = u64::from(iteration.counts[field as usize]).min(*left);
                 *left -= count;
                 count
             };
-            let tokens = Tokens {
-                input: take(&mut total.input, Field::Input),
-                cache_read: take(&mut total.cache_read, Field::CacheRead),
-                cache_write: take(&mut total.cache_write, Field::CacheWrite),
-                output: take(&mut total.output, Field::Output),
+            let tokens = LlmTokens {
+                input: take(&mut total.input, UsageField::Input),
+                cache_read: take(&mut total.cache_read, UsageField::CacheRead),
+                cache_write: take(&mut total.cache_write, UsageField::CacheWrite),
+                output: take(&mut total.output, UsageField::Output),
             };
             parts.push((iteration.model.decoded(), tokens));
         }
         parts.push((self.model(), total));
-        parts.retain(|(_, tokens)| *tokens != Tokens::default());
+        parts.retain(|(_, tokens)| *tokens != LlmTokens::default());
         parts
     }
 
     /// Estimates the tokens of a request with a body of `request_bytes`, using any counts that were reported.
     #[must_use]
-    pub fn estimated(&self, request_bytes: u64) -> Tokens {
-        let input = self.so_far().unwrap_or(Tokens {
+    pub fn estimated(&self, request_bytes: u64) -> LlmTokens {
+        let input = self.tokens_so_far().unwrap_or(LlmTokens {
             input: request_bytes.div_ceil(BYTES_PER_TOKEN),
-            ..Tokens::default()
+            ..LlmTokens::default()
         });
-        let reported = self.count(Field::Output).unwrap_or(0).max(input.output);
-        Tokens {
+        let reported = self.count(UsageField::Output).unwrap_or(0).max(input.output);
+        LlmTokens {
             output: reported.max(self.text_bytes.div_ceil(BYTES_PER_TOKEN)),
             ..input
         }
@@ -145,8 +145,8 @@ impl Observed {
 
     /// Returns whether a response that began to report usage stopped before its last event.
     #[must_use]
-    pub fn is_cut_short(&self) -> bool {
-        self.position != Position::End && self.so_far().is_some()
+    pub fn is_truncated(&self) -> bool {
+        self.position != Position::End && self.tokens_so_far().is_some()
     }
 
     /// Returns the model's name, which is empty if the response has none.
@@ -155,26 +155,26 @@ impl Observed {
         self.model.decoded()
     }
 
-    fn count(&self, field: Field) -> Option<u64> {
+    fn count(&self, field: UsageField) -> Option<u64> {
         self.counts[field as usize].map(u64::from)
     }
 
-    fn so_far(&self) -> Option<Tokens> {
+    fn tokens_so_far(&self) -> Option<LlmTokens> {
         let (read, written) = (
-            self.count(Field::IncludedCacheRead),
-            self.count(Field::IncludedCacheWrite),
+            self.count(UsageField::IncludedCacheRead),
+            self.count(UsageField::IncludedCacheWrite),
         );
         // A proxy that translates between the APIs may report the same tokens under both names.
-        let cache_read = read.max(self.count(Field::CacheRead)).unwrap_or(0);
-        let cache_write = written.max(self.count(Field::CacheWrite)).unwrap_or(0);
-        let (output, total) = (self.count(Field::Output).unwrap_or(0), self.count(Field::Total));
+        let cache_read = read.max(self.count(UsageField::CacheRead)).unwrap_or(0);
+        let cache_write = written.max(self.count(UsageField::CacheWrite)).unwrap_or(0);
+        let (output, total) = (self.count(UsageField::Output).unwrap_or(0), self.count(UsageField::Total));
         let from_prompt = self
-            .count(Field::Prompt)
+            .count(UsageField::Prompt)
             .map(|prompt| prompt.saturating_sub(cache_read + cache_write));
         let from_input = self
-            .count(Field::Input)
+            .count(UsageField::Input)
             .map(|input| input.saturating_sub(read.unwrap_or(0) + written.unwrap_or(0)));
-        let input = match self.count(Field::Prompt) {
+        let input = match self.count(UsageField::Prompt) {
             Some(1..) => from_prompt,
             _ => from_input.or(from_prompt),
         };
@@ -184,18 +184,18 @@ impl Observed {
                 .unwrap_or(0)
                 .saturating_sub(input + cache_read + cache_write),
         );
-        let summed = |field: Field| {
+        let summed = |field: UsageField| {
             let counts = self.iterations.iter().map(|one| one.counts[field as usize]);
             counts.map(u64::from).sum()
         };
-        let tokens = Tokens {
-            input: input.max(summed(Field::Input)),
-            cache_read: cache_read.max(summed(Field::CacheRead)),
-            cache_write: cache_write.max(summed(Field::CacheWrite)),
-            output: output.max(summed(Field::Output)),
+        let tokens = LlmTokens {
+            input: input.max(summed(UsageField::Input)),
+            cache_read: cache_read.max(summed(UsageField::CacheRead)),
+            cache_write: cache_write.max(summed(UsageField::CacheWrite)),
+            output: output.max(summed(UsageField::Output)),
         };
         // No request uses nothing, so zeros are the placeholders of a server that does not count.
-        Some(tokens).filter(|tokens| *tokens != Tokens::default())
+        Some(tokens).filter(|tokens| *tokens != LlmTokens::default())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Call, CallError, Field, Iteration, Observed, Position, Scanner, ShortText, UsageFilter};
+use super::{LlmRequest, LlmRequestError, UsageField, Iteration, ObservedUsage, Position, UsageScanner, ShortText, UsageFilter};
 
 type Object = Map<String, Value>;
 
@@ -10,32 +10,32 @@ const TEXT_KEYS: &str = "content text thinking reasoning reasoning_content refus
 const LAST_EVENTS: &str = "message_stop response.completed response.incomplete response.failed";
 
 /// Scans `body` in parts of `part_bytes`.
-pub(crate) fn scan(body: &[u8], part_bytes: usize) -> Observed {
-    let mut scanner = Scanner::default();
+pub(crate) fn scan(body: &[u8], part_bytes: usize) -> ObservedUsage {
+    let mut scanner = UsageScanner::default();
     body.chunks(part_bytes.max(1)).for_each(|part| scanner.feed(part));
     scanner.observed().clone()
 }
 
 /// Returns the bytes of `body` that pass the filter in parts of `part_bytes`.
 pub(crate) fn filter(body: &[u8], part_bytes: usize) -> Vec<u8> {
-    let (mut filter, mut scanner, mut passed) = (UsageFilter::default(), Scanner::default(), Vec::new());
+    let (mut filter, mut scanner, mut passed) = (UsageFilter::default(), UsageScanner::default(), Vec::new());
     for part in body.chunks(part_bytes.max(1)) {
-        passed.extend(filter.pass(&mut scanner, part, false));
+        passed.extend(filter.filter(&mut scanner, part, false));
     }
-    passed.extend(filter.pass(&mut scanner, &[], true));
+    passed.extend(filter.filter(&mut scanner, &[], true));
     assert_eq!(*scanner.observed(), scan(body, usize::MAX));
     passed
 }
 
 /// Asserts that the request scanner accepts the syntax of a valid `body`, reads what its tree has, and changes only `include_usage`.
 pub(crate) fn assert_request_agreement(body: &[u8]) {
-    let (call, Ok(Value::Object(tree))) = (Call::scan(body), serde_json::from_slice(body)) else {
+    let (call, Ok(Value::Object(tree))) = (LlmRequest::scan(body), serde_json::from_slice(body)) else {
         return;
     };
     let (mut tree, text) = (Value::Object(tree), String::from_utf8_lossy(body));
     let call = match call {
         Ok(call) => call,
-        Err(CallError::Syntax(at)) => panic!("byte {at} of {text}"),
+        Err(LlmRequestError::Syntax(at)) => panic!("byte {at} of {text}"),
         Err(_) => return,
     };
     assert_eq!(Value::from(call.model), tree["model"], "{text}");
@@ -57,7 +57,7 @@ pub(crate) fn assert_request_agreement(body: &[u8]) {
         tree["stream_options"]["include_usage"] = true.into();
         assert_eq!(serde_json::from_slice(&edited).ok(), Some(tree), "{text}");
         assert_eq!(
-            Call::scan(&edited).map(|call| call.usage_edit),
+            LlmRequest::scan(&edited).map(|call| call.usage_edit),
             Ok(None),
             "{text}"
         );
@@ -71,10 +71,10 @@ pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
         ("\r\n", String::new()),
         ("\r", String::new()),
     ];
-    let mut expected = Observed::default();
+    let mut expected = ObservedUsage::default();
     for document in documents {
         let tree = Value::Object(document.clone());
-        let mut alone = Observed::default();
+        let mut alone = ObservedUsage::default();
         read(document, &mut alone);
         alone.position = Position::End;
         for body in [format!("{tree}"), format!("\n {tree:#}\n")] {
@@ -97,7 +97,7 @@ pub(crate) fn assert_agreement(documents: &[Object], part_bytes: usize) {
     }
 }
 
-fn read(document: &Object, observed: &mut Observed) {
+fn read(document: &Object, observed: &mut ObservedUsage) {
     let (mut text_bytes, mut has_usage) = (0, false);
     for (key, value) in document {
         match (key.as_str(), value) {
@@ -127,7 +127,7 @@ fn read(document: &Object, observed: &mut Observed) {
 }
 
 /// Returns whether the member is a usage object.
-fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Observed) -> bool {
+fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut ObservedUsage) -> bool {
     if key == "model" {
         read_model(value, &mut observed.model);
     }
@@ -135,7 +135,7 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
         return false;
     };
     observed.is_provisional = is_in_message;
-    let mut set = |field: Field, value: &Value| {
+    let mut set = |field: UsageField, value: &Value| {
         let known = &mut observed.counts[field as usize];
         if count(value).is_some_and(|count| count > 0 || known.is_none()) {
             *known = count(value);
@@ -143,15 +143,15 @@ fn read_member(key: &str, value: &Value, is_in_message: bool, observed: &mut Obs
     };
     for (key, value) in usage {
         match key.as_str() {
-            "prompt_tokens" => set(Field::Prompt, value),
-            "total_tokens" => set(Field::Total, value),
-            "input_tokens" => set(Field::Input, value),
-            "completion_tokens" | "output_tokens" => set(Field::Output, value),
-            "cache_read_input_tokens" => set(Field::CacheRead, value),
-            "cache_creation_input_tokens" => set(Field::CacheWrite, value),
+            "prompt_tokens" => set(UsageField::Prompt, value),
+            "total_tokens" => set(UsageField::Total, value),
+            "input_tokens" => set(UsageField::Input, value),
+            "completion_tokens" | "output_tokens" => set(UsageField::Output, value),
+            "cache_read_input_tokens" => set(UsageField::CacheRead, value),
+            "cache_creation_input_tokens" => set(UsageField::CacheWrite, value),
             "prompt_tokens_details" | "input_tokens_details" => {
-                set(Field::IncludedCacheRead, &value["cached_tokens"]);
-                set(Field::IncludedCacheWrite, &value["cache_write_tokens"]);
+                set(UsageField::IncludedCacheRead, &value["cached_tokens"]);
+                set(UsageField::IncludedCacheWrite, &value["cache_write_tokens"]);
             }
             _ => {}
         }

@@ -15,18 +15,18 @@ const MODEL_BYTES_MAX: usize = 256;
 
 /// The members of a request that affect its limits.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Call {
+pub struct LlmRequest {
     /// The requested model. Only a request with a prompt may omit it.
     pub model: Option<String>,
     /// The member that lets other models answer, if there is one.
     pub fallbacks: Option<&'static str>,
     /// The change that makes a chat stream report its usage, unless this is no stream or already asks for it.
-    pub usage_edit: Option<Edit>,
+    pub usage_edit: Option<BodyEdit>,
 }
 
 /// Replaces a range of a request body.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Edit {
+pub struct BodyEdit {
     /// The bytes to remove.
     pub range: Range<usize>,
     /// The text to insert.
@@ -35,7 +35,7 @@ pub struct Edit {
 
 /// Why a request cannot be metered. The messages are for its client.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-pub enum CallError {
+pub enum LlmRequestError {
     /// The offset is that of the first unexpected byte.
     #[error("the request body must be one uncompressed JSON object (syntax error at byte {0})")]
     Syntax(usize),
@@ -53,21 +53,21 @@ pub enum CallError {
     NoModel,
 }
 
-impl Call {
+impl LlmRequest {
     /// Scans a whole request `body`.
     ///
     /// # Errors
     /// The request cannot be metered, or the provider could read it differently.
-    pub fn scan(body: &[u8]) -> Result<Self, CallError> {
+    pub fn scan(body: &[u8]) -> Result<Self, LlmRequestError> {
         let root = Object::scan(body, 0)?;
         for key in ["background", "deferred"] {
             if root.is_true(key)? {
-                return Err(CallError::Deferred(key));
+                return Err(LlmRequestError::Deferred(key));
             }
         }
         let model = root.value("model").map(model).transpose()?;
         if model.is_none() && root.first_of(&["messages", "input", "prompt"]).is_none() {
-            return Err(CallError::NoModel);
+            return Err(LlmRequestError::NoModel);
         }
         Ok(Self {
             model,
@@ -81,20 +81,20 @@ impl Call {
     }
 }
 
-fn model(json: &[u8]) -> Result<String, CallError> {
+fn model(json: &[u8]) -> Result<String, LlmRequestError> {
     // Servers may trim a name, or end it at a NUL.
     let is_valid = |name: &String| {
         (1..=MODEL_BYTES_MAX).contains(&name.len()) && name.trim() == name && !name.contains(char::is_control)
     };
-    let invalid = CallError::Type(
+    let invalid = LlmRequestError::Type(
         "model",
         "a string of 1 to 256 bytes without control characters or padding",
     );
     serde_json::from_slice(json).ok().filter(is_valid).ok_or(invalid)
 }
 
-fn usage_edit(root: &Object<'_>) -> Result<Option<Edit>, CallError> {
-    let edit = |range, text| Ok(Some(Edit { range, text }));
+fn usage_edit(root: &Object<'_>) -> Result<Option<BodyEdit>, LlmRequestError> {
+    let edit = |range, text| Ok(Some(BodyEdit { range, text }));
     let Some(range) = root.range("stream_options") else {
         return edit(
             root.start..root.start,
@@ -105,7 +105,7 @@ fn usage_edit(root: &Object<'_>) -> Result<Option<Edit>, CallError> {
         return edit(range, r#"{"include_usage":true}"#);
     }
     if !root.json[range.clone()].starts_with(b"{") {
-        return Err(CallError::Type("stream_options", "an object"));
+        return Err(LlmRequestError::Type("stream_options", "an object"));
     }
     let options = Object::scan(&root.json[..range.end], range.start)?;
     match options.range("include_usage") {
@@ -141,7 +141,7 @@ struct Object<'j> {
 
 impl<'j> Object<'j> {
     /// Scans the object that fills `json` from the offset `at`.
-    fn scan(json: &'j [u8], at: usize) -> Result<Self, CallError> {
+    fn scan(json: &'j [u8], at: usize) -> Result<Self, LlmRequestError> {
         let mut cursor = Cursor { json, at };
         cursor.expect(b'{')?;
         let mut object = Self {
@@ -165,21 +165,21 @@ impl<'j> Object<'j> {
     }
 
     /// Records a member. `key` is the range of its name, without the quotes.
-    fn insert(&mut self, key: Range<usize>, value: Range<usize>) -> Result<(), CallError> {
+    fn insert(&mut self, key: Range<usize>, value: Range<usize>) -> Result<(), LlmRequestError> {
         let written = &self.json[key.clone()];
         let mut name = Cow::Borrowed(written);
         if !written.is_ascii() || written.contains(&b'\\') {
             let decoded = serde_json::from_slice::<String>(&self.json[key.start - 1..=key.end]);
             // Go's parser folds `ſ` to `s`, and the Kelvin sign to `k`.
-            let folded = decoded.map_err(|_| CallError::Syntax(key.start))?.to_uppercase();
+            let folded = decoded.map_err(|_| LlmRequestError::Syntax(key.start))?.to_uppercase();
             name = folded.to_lowercase().into_bytes().into();
         }
         let mut known = KEYS.iter().zip(&mut self.values);
-        match known.find(|(known, _)| letters(known.as_bytes()).eq(letters(&name))) {
-            Some((known, place)) if known.as_bytes() != written || place.is_some() => {
-                return Err(CallError::Ambiguous(known));
+        match known.find(|(known, _)| normalized_key(known.as_bytes()).eq(normalized_key(&name))) {
+            Some((known, slot)) if known.as_bytes() != written || slot.is_some() => {
+                return Err(LlmRequestError::Ambiguous(known));
             }
-            Some((_, place)) => *place = Some(value),
+            Some((_, slot)) => *slot = Some(value),
             None => {}
         }
         Ok(())
@@ -198,17 +198,17 @@ impl<'j> Object<'j> {
         keys.iter().copied().find(|key| self.value(key).is_some())
     }
 
-    fn is_true(&self, key: &'static str) -> Result<bool, CallError> {
+    fn is_true(&self, key: &'static str) -> Result<bool, LlmRequestError> {
         match self.value(key) {
             None | Some(b"false") => Ok(false),
             Some(b"true") => Ok(true),
-            Some(_) => Err(CallError::Type(key, "`true` or `false`")),
+            Some(_) => Err(LlmRequestError::Type(key, "`true` or `false`")),
         }
     }
 }
 
 /// Returns the characters of a key that the most lenient parsers compare.
-fn letters(key: &[u8]) -> impl Iterator<Item = u8> {
+fn normalized_key(key: &[u8]) -> impl Iterator<Item = u8> {
     let bytes = key.iter().take_while(|byte| **byte != 0);
     bytes
         .filter(|byte| !matches!(byte, b'_' | b'-'))
@@ -236,8 +236,8 @@ struct Cursor<'j> {
 }
 
 impl Cursor<'_> {
-    fn error(&self) -> CallError {
-        CallError::Syntax(self.at)
+    fn error(&self) -> LlmRequestError {
+        LlmRequestError::Syntax(self.at)
     }
 
     /// Returns the first byte that `is_skipped` rejects, and stays before it.
@@ -260,20 +260,20 @@ impl Cursor<'_> {
         is_next
     }
 
-    fn expect(&mut self, byte: u8) -> Result<(), CallError> {
+    fn expect(&mut self, byte: u8) -> Result<(), LlmRequestError> {
         self.take(byte).then_some(()).ok_or(self.error())
     }
 
     /// Moves from after an opening quote to after the closing one. Returns the range between them.
     #[inline(always)]
-    fn string(&mut self) -> Result<Range<usize>, CallError> {
+    fn string(&mut self) -> Result<Range<usize>, LlmRequestError> {
         let (content, rest) = string::split(&self.json[self.at..], &mut false);
         let range = self.at..self.at + content.len();
         self.at = range.end + usize::from(rest.is_some());
         rest.map(|_| range).ok_or(self.error())
     }
 
-    fn value(&mut self) -> Result<Range<usize>, CallError> {
+    fn value(&mut self) -> Result<Range<usize>, LlmRequestError> {
         let (mut next, start, mut depth) = (self.peek(), self.at, 0_usize);
         if next.is_some_and(is_scalar) {
             self.skip(is_scalar);

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use serde_json::{Map, Value, json};
-use weir_core::Tokens;
+use weir_core::LlmTokens;
 
 use super::reference::{assert_agreement, assert_request_agreement, filter, scan};
 use super::*;
@@ -13,15 +13,15 @@ fn events(documents: &[&str]) -> String {
     documents.iter().map(|data| format!("data: {data}\n\n")).collect()
 }
 
-fn listed(tokens: Tokens) -> [u64; 4] {
+fn listed(tokens: LlmTokens) -> [u64; 4] {
     [tokens.input, tokens.cache_read, tokens.cache_write, tokens.output]
 }
 
 /// Scans `body`, and asserts that splitting it at any byte has no effect.
-fn observe(body: &str) -> Observed {
+fn observe(body: &str) -> ObservedUsage {
     let whole = scan(body.as_bytes(), usize::MAX);
     for at in 0..body.len() {
-        let mut scanner = Scanner::default();
+        let mut scanner = UsageScanner::default();
         scanner.feed(&body.as_bytes()[..at]);
         scanner.feed(&body.as_bytes()[at..]);
         assert_eq!(*scanner.observed(), whole, "split at {at}: {body}");
@@ -328,14 +328,14 @@ fn the_request_scanner_agrees_with_serde_json() {
             format!(" {tree:#}\r\n").replace("a/é", r"a\/\u00e9"),
         ] {
             edits.extend(
-                Call::scan(body.as_bytes())
+                LlmRequest::scan(body.as_bytes())
                     .unwrap()
                     .usage_edit
                     .map(|edit| edit.text),
             );
             assert_request_agreement(body.as_bytes());
             let cut = &body.as_bytes()[..rng.random_range(0..body.trim_end().len())];
-            assert!(Call::scan(cut).is_err(), "seed {seed}");
+            assert!(LlmRequest::scan(cut).is_err(), "seed {seed}");
         }
     }
     assert_eq!(edits.len(), 5, "the requests cover every edit");
@@ -373,7 +373,7 @@ fn a_request_that_cannot_be_metered_or_that_parsers_read_differently_is_rejected
         (r#""x":1}{"model":"b""#, "at byte 19"),
         ("", "at byte 13"),
     ] {
-        let error = Call::scan(format!(r#"{{"model":"a",{members}}}"#).as_bytes()).unwrap_err();
+        let error = LlmRequest::scan(format!(r#"{{"model":"a",{members}}}"#).as_bytes()).unwrap_err();
         assert!(error.to_string().contains(expected), "{members}: {error}");
     }
     let named = |length| format!(r#"{{"model":"{}"}}"#, "m".repeat(length));
@@ -385,15 +385,15 @@ fn a_request_that_cannot_be_metered_or_that_parsers_read_differently_is_rejected
         &named(257),
     ] {
         assert!(
-            matches!(Call::scan(body.as_bytes()), Err(CallError::Type("model", _))),
+            matches!(LlmRequest::scan(body.as_bytes()), Err(LlmRequestError::Type("model", _))),
             "{body}"
         );
     }
-    Call::scan(named(256).as_bytes()).unwrap();
+    LlmRequest::scan(named(256).as_bytes()).unwrap();
     assert_eq!(
-        Call::scan(br#"{"input_file_id":"batch"}"#),
-        Err(CallError::NoModel)
+        LlmRequest::scan(br#"{"input_file_id":"batch"}"#),
+        Err(LlmRequestError::NoModel)
     );
-    assert_eq!(Call::scan(br#"{"messages":[]}"#).unwrap().model, None);
-    assert_eq!(Call::scan(b"{\0\"\0"), Err(CallError::Syntax(1)));
+    assert_eq!(LlmRequest::scan(br#"{"messages":[]}"#).unwrap().model, None);
+    assert_eq!(LlmRequest::scan(b"{\0\"\0"), Err(LlmRequestError::Syntax(1)));
 }

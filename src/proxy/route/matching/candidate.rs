@@ -6,7 +6,7 @@ use http::{HeaderMap, Method};
 use weir_config::{HeaderMatch, PathMatch, QueryMatch, RouteMatch, UrlScheme};
 
 /// What routes look at of a request.
-pub(crate) struct Wanted<'r> {
+pub(crate) struct MatchInput<'r> {
     /// The place of the listener that it came by.
     pub(crate) listener: usize,
     /// As in the Host field: may have a port. Empty when the request names none.
@@ -23,13 +23,13 @@ pub(crate) struct Wanted<'r> {
 }
 
 /// One match of a route.
-pub(crate) struct Candidate {
+pub(crate) struct MatchCandidate {
     /// The route's place in the configuration.
     pub(crate) route: usize,
     pub(crate) conditions: RouteMatch,
 }
 
-impl Candidate {
+impl MatchCandidate {
     /// Sorts before what has less precedence, the path being equal.
     pub(crate) fn rank(&self) -> (bool, Reverse<usize>, Reverse<usize>, bool) {
         let RouteMatch {
@@ -45,37 +45,37 @@ impl Candidate {
 
     /// Whether a request that was found by its exact path or prefix, or by nothing for a regular expression,
     /// meets the other conditions. The cheap ones first.
-    pub(crate) fn takes(&self, wanted: &Wanted<'_>) -> bool {
+    pub(crate) fn matches(&self, request: &MatchInput<'_>) -> bool {
         let RouteMatch {
             path,
             methods,
             scheme,
             ..
         } = &self.conditions;
-        (methods.is_empty() || methods.contains(wanted.method))
-            && scheme.is_none_or(|scheme| scheme == wanted.scheme)
-            && meets_conditions(&self.conditions, wanted.headers, wanted.query)
+        (methods.is_empty() || methods.contains(request.method))
+            && scheme.is_none_or(|scheme| scheme == request.scheme)
+            && meets_conditions(&self.conditions, request.headers, request.query)
             && match path {
                 PathMatch::Exact(_) | PathMatch::Prefix(_) | PathMatch::Start(_) => true,
-                PathMatch::Regex(pattern) => pattern.matches(wanted.path.as_bytes()),
+                PathMatch::Regex(pattern) => pattern.matches(request.path.as_bytes()),
             }
     }
 }
 
 /// Whether a request meets the header and query conditions of `one`.
 #[inline]
-pub(crate) fn meets_conditions(one: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
-    one.headers.iter().all(|header| header_is_met(header, headers))
-        && one.query.iter().all(|parameter| query_is_met(parameter, query))
+pub(crate) fn meets_conditions(conditions: &RouteMatch, headers: &HeaderMap, query: &str) -> bool {
+    conditions.headers.iter().all(|header| matches_header(header, headers))
+        && conditions.query.iter().all(|parameter| matches_query(parameter, query))
 }
 
-fn header_is_met(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
+fn matches_header(condition: &HeaderMatch, headers: &HeaderMap) -> bool {
     let mut lines = headers.get_all(&condition.name).iter();
     lines.any(|line| condition.value.accepts(line.as_bytes()))
 }
 
 /// Parameters are decoded as forms are (`+` is a space), which copies only what has something to decode.
-fn query_is_met(condition: &QueryMatch, query: &str) -> bool {
+fn matches_query(condition: &QueryMatch, query: &str) -> bool {
     let mut parameters = form_urlencoded::parse(query.as_bytes());
     let first = parameters.find(|(name, _)| *name == condition.name);
     first.is_some_and(|(_, value)| condition.value.accepts(value.as_bytes()))

@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 
 /// The name in `host`, which may have a port, a dot at its end and any case.
-pub(crate) fn host_name(host: &str) -> Cow<'_, str> {
+pub(crate) fn normalize_host(host: &str) -> Cow<'_, str> {
     let host = without_port(host);
     let host = host.strip_suffix('.').unwrap_or(host);
     // Without an early exit, so that it is done in vectors.
-    let has_capitals = host
+    let has_uppercase = host
         .bytes()
         .fold(false, |has, byte| has | byte.is_ascii_uppercase());
-    if has_capitals {
+    if has_uppercase {
         Cow::Owned(host.to_ascii_lowercase())
     } else {
         Cow::Borrowed(host)

@@ -19,9 +19,9 @@ use std::sync::Arc;
 
 use weir_config::{HostMatch, ListenerConfig, PathMatch, RouteConfig, RouteMatch};
 
-use super::candidate::{Candidate, Wanted};
-use super::host::host_name;
-use super::path_trie::Table;
+use super::candidate::{MatchCandidate, MatchInput};
+use super::host::normalize_host;
+use super::path_trie::PathTrie;
 
 /// Longest name that a host can have (RFC 1035 §2.3.4), so that nobody has longer ones looked up by each of
 /// their labels.
@@ -29,29 +29,29 @@ const HOST_BYTES_MAX: usize = 253;
 
 /// All routes, ready to be searched.
 pub(crate) struct Router {
-    candidates: Vec<Candidate>,
+    candidates: Vec<MatchCandidate>,
     /// Of each listener, in the order of the configuration. Those with the same routes share one.
-    indexes: Vec<Arc<Index>>,
+    indexes: Vec<Arc<ListenerIndex>>,
 }
 
 /// Where to look for the matches of one listener: by priority, the highest first.
 #[derive(Clone, Default)]
-struct Index(Vec<(u16, Hosts)>);
+struct ListenerIndex(Vec<(u16, HostIndex)>);
 
 /// Where to look for the matches of one priority. A copy shares the tables until one of them changes.
 #[derive(Clone, Default)]
-struct Hosts {
-    exact: HashMap<Arc<str>, Arc<Table>>,
-    below: HashMap<Arc<str>, Arc<Table>>,
+struct HostIndex {
+    exact: HashMap<Arc<str>, Arc<PathTrie>>,
+    by_suffix: HashMap<Arc<str>, Arc<PathTrie>>,
     /// By the name exactly one label above.
-    children: HashMap<Arc<str>, Arc<Table>>,
-    above: HashMap<Arc<str>, Arc<Table>>,
-    any: Arc<Table>,
+    by_parent: HashMap<Arc<str>, Arc<PathTrie>>,
+    by_prefix: HashMap<Arc<str>, Arc<PathTrie>>,
+    any: Arc<PathTrie>,
 }
 
 /// The route that takes a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Hit<'t> {
+pub(crate) struct MatchedRoute<'t> {
     /// Its place in the configuration.
     pub(crate) route: usize,
     /// How it matched the path.
@@ -62,32 +62,32 @@ impl Router {
     pub(crate) fn by_listener(routes: &[RouteConfig], listeners: &[ListenerConfig]) -> Self {
         let matches = routes.iter().enumerate().flat_map(|(route, config)| {
             let conditions = config.matches.iter().cloned();
-            conditions.map(move |conditions| Candidate { route, conditions })
+            conditions.map(move |conditions| MatchCandidate { route, conditions })
         });
         let candidates: Vec<_> = matches.collect();
-        let hosts = |place: usize| &*routes[candidates[place].route].hosts;
-        let mut everywhere = Index::default();
+        let hosts = |position: usize| &*routes[candidates[position].route].hosts;
+        let mut common = ListenerIndex::default();
         let mut named: HashMap<&str, Vec<usize>> = HashMap::new();
-        for (place, candidate) in candidates.iter().enumerate() {
+        for (position, candidate) in candidates.iter().enumerate() {
             let listeners = &routes[candidate.route].listeners;
             if listeners.is_empty() {
-                everywhere.insert(hosts(place), place, &candidates);
+                common.insert(hosts(position), position, &candidates);
             }
             for listener in listeners {
-                named.entry(listener).or_default().push(place);
+                named.entry(listener).or_default().push(position);
             }
         }
-        let everywhere = Arc::new(everywhere);
-        let mut known: HashMap<Vec<usize>, Arc<Index>> = HashMap::new();
+        let common = Arc::new(common);
+        let mut cache: HashMap<Vec<usize>, Arc<ListenerIndex>> = HashMap::new();
         let index = |listener: &ListenerConfig| {
-            let own = listener.name.as_deref().and_then(|name| named.remove(name));
-            let Some(own) = own else {
-                return Arc::clone(&everywhere);
+            let specific = listener.name.as_deref().and_then(|name| named.remove(name));
+            let Some(specific) = specific else {
+                return Arc::clone(&common);
             };
-            let index = known.entry(own).or_insert_with_key(|own| {
-                let mut index = Index::clone(&everywhere);
-                for place in own {
-                    index.insert(hosts(*place), *place, &candidates);
+            let index = cache.entry(specific).or_insert_with_key(|specific| {
+                let mut index = ListenerIndex::clone(&common);
+                for position in specific {
+                    index.insert(hosts(*position), *position, &candidates);
                 }
                 index.into()
             });
@@ -98,79 +98,79 @@ impl Router {
     }
 
     /// The route of the request that is `wanted`.
-    pub(crate) fn find(&self, wanted: &Wanted<'_>) -> Option<Hit<'_>> {
-        let find = |table: &Table| table.find(&self.candidates, wanted);
-        let Index(ranks) = &**self.indexes.get(wanted.listener)?;
+    pub(crate) fn find(&self, request: &MatchInput<'_>) -> Option<MatchedRoute<'_>> {
+        let find = |table: &PathTrie| table.find(&self.candidates, request);
+        let ListenerIndex(ranks) = &**self.indexes.get(request.listener)?;
         let found = ranks
             .iter()
-            .find_map(|(_, hosts)| hosts.in_tables_of(wanted.host, find));
+            .find_map(|(_, hosts)| hosts.find_by_host(request.host, find));
         let candidate = self.candidates.get(found?)?;
-        Some(Hit {
+        Some(MatchedRoute {
             route: candidate.route,
             path: &candidate.conditions.path,
         })
     }
 
     /// Whether the paths in `directory` may have different routes, for the listener and host of `wanted`.
-    pub(crate) fn divides(&self, wanted: &Wanted<'_>, directory: &str) -> bool {
-        let divides = |table: &Table| table.divides(directory).then_some(0);
+    pub(crate) fn splits_directory(&self, request: &MatchInput<'_>, directory: &str) -> bool {
+        let splits_directory = |table: &PathTrie| table.splits_directory(directory).then_some(0);
         let mut ranks = self
             .indexes
-            .get(wanted.listener)
+            .get(request.listener)
             .into_iter()
             .flat_map(|index| &index.0);
-        ranks.any(|(_, hosts)| hosts.in_tables_of(wanted.host, divides).is_some())
+        ranks.any(|(_, hosts)| hosts.find_by_host(request.host, splits_directory).is_some())
     }
 }
 
-impl Index {
+impl ListenerIndex {
     /// Adds the one of `candidates` that is at `place`, for these hosts; without any, for all.
-    fn insert(&mut self, hosts: &[HostMatch], place: usize, candidates: &[Candidate]) {
-        let RouteMatch { path, priority, .. } = &candidates[place].conditions;
+    fn insert(&mut self, hosts: &[HostMatch], position: usize, candidates: &[MatchCandidate]) {
+        let RouteMatch { path, priority, .. } = &candidates[position].conditions;
         let Self(ranks) = self;
         let rank = ranks.binary_search_by_key(&Reverse(*priority), |(priority, _)| Reverse(*priority));
         let rank = rank.unwrap_or_else(|rank| {
-            ranks.insert(rank, (*priority, Hosts::default()));
+            ranks.insert(rank, (*priority, HostIndex::default()));
             rank
         });
         let (_, tables) = &mut ranks[rank];
         if hosts.is_empty() {
-            Arc::make_mut(&mut tables.any).insert(path, place, candidates);
+            Arc::make_mut(&mut tables.any).insert(path, position, candidates);
         }
         for host in hosts {
-            tables.table_of(host).insert(path, place, candidates);
+            tables.trie_mut(host).insert(path, position, candidates);
         }
     }
 }
 
-impl Hosts {
-    fn table_of(&mut self, host: &HostMatch) -> &mut Table {
+impl HostIndex {
+    fn trie_mut(&mut self, host: &HostMatch) -> &mut PathTrie {
         let (tables, name) = match host {
             HostMatch::Exact(name) => (&mut self.exact, name),
-            HostMatch::Below(name) => (&mut self.below, name),
-            HostMatch::Child(name) => (&mut self.children, name),
-            HostMatch::Above(name) => (&mut self.above, name),
+            HostMatch::Below(name) => (&mut self.by_suffix, name),
+            HostMatch::Child(name) => (&mut self.by_parent, name),
+            HostMatch::Above(name) => (&mut self.by_prefix, name),
         };
         Arc::make_mut(tables.entry(name.as_str().into()).or_default())
     }
 
     /// What `find` finds in the first table of those for `host`, which may have a port and any case.
-    fn in_tables_of(&self, host: &str, find: impl Fn(&Table) -> Option<usize>) -> Option<usize> {
-        let host = &*host_name(host);
+    fn find_by_host(&self, host: &str, find: impl Fn(&PathTrie) -> Option<usize>) -> Option<usize> {
+        let host = &*normalize_host(host);
         let named = !(self.exact.is_empty()
-            && self.children.is_empty()
-            && self.below.is_empty()
-            && self.above.is_empty());
+            && self.by_parent.is_empty()
+            && self.by_suffix.is_empty()
+            && self.by_prefix.is_empty());
         if named && host.len() <= HOST_BYTES_MAX {
             let dots = || host.match_indices('.').map(|(dot, _)| dot);
             let parents = dots().filter_map(|dot| host.get(dot + 1..));
-            let below = parents.filter_map(|parent| self.below.get(parent));
-            let beginnings = dots().rev().filter_map(|dot| host.get(..dot));
-            let above = beginnings.filter_map(|beginning| self.above.get(beginning));
-            let parent = (!self.children.is_empty())
+            let below = parents.filter_map(|parent| self.by_suffix.get(parent));
+            let prefixes = dots().rev().filter_map(|dot| host.get(..dot));
+            let above = prefixes.filter_map(|prefix| self.by_prefix.get(prefix));
+            let parent = (!self.by_parent.is_empty())
                 .then(|| host.split_once('.'))
                 .flatten();
-            let child = parent.and_then(|(_, parent)| self.children.get(parent));
+            let child = parent.and_then(|(_, parent)| self.by_parent.get(parent));
             let named = self
                 .exact
                 .get(host)

@@ -3,28 +3,28 @@
 //! Servers resolve all, some or none of them. They are harmless if every reading stays in one directory, and no route or rule
 //! distinguishes the paths in that directory.
 
-use crate::route::matching::candidate::Wanted;
+use crate::route::matching::candidate::MatchInput;
 use crate::route::matching::router::Router;
 use crate::route::state::RouteState;
 
 /// Whether no reading of the path that was `sent` can bypass a route or a rule. `route` takes its normal form.
 #[cold]
-pub(crate) fn may_keep_dots(sent: &str, wanted: &Wanted<'_>, route: &RouteState, router: &Router) -> bool {
-    let Some((directory, has_parent)) = confinement(sent, wanted.path) else {
+pub(crate) fn may_keep_dots(sent: &str, request: &MatchInput<'_>, route: &RouteState, router: &Router) -> bool {
+    let Some((directory, has_parent)) = confining_directory(sent, request.path) else {
         return false;
     };
     // An authentication service may have rules on paths.
     route.external_auth.is_none()
-        && !router.divides(wanted, directory)
+        && !router.splits_directory(request, directory)
         && route.destinations().all(|one| {
             // `/login/../1`, `/login/../2` and so on would each have a counter.
-            !(one.plan.names_path_in(directory) || has_parent && one.plan.counts_by_path())
+            !(one.charge_plan.has_path_in(directory) || has_parent && one.charge_plan.counts_by_path())
         })
 }
 
 /// Returns the part of `normal` that every reading of `sent` starts with, and whether `sent` has a `..`. `None` if `sent` has no
 /// dot segments, or a reading could leave the root.
-fn confinement<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
+fn confining_directory<'n>(sent: &str, normal: &'n str) -> Option<(&'n str, bool)> {
     let sent = sent.to_ascii_lowercase().replace("%2e", ".");
     // Some servers read these as separators or empty segments, so that a `..` would remove more.
     if sent.starts_with("//") || [";", "%3b", "%2f", "%5c"].iter().any(|text| sent.contains(text)) {
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     /// The segments that a server reads, which resolves plain and encoded dots or not, and keeps empty segments or not.
-    fn reading(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
+    fn interpret(path: &str, [plain, encoded, keeps_empty]: [bool; 3]) -> Vec<&str> {
         let mut segments = Vec::new();
         for segment in path.split('/').skip(1) {
             match (segment, plain, encoded) {
@@ -77,9 +77,9 @@ mod tests {
         ) {
             let sent = format!("/{}", segments.join("/"));
             let normal = normalize(&sent, EscapedSlashes::Check).unwrap();
-            if let Some((directory, _)) = confinement(&sent, &normal) {
+            if let Some((directory, _)) = confining_directory(&sent, &normal) {
                 let directory: Vec<_> = directory.split('/').skip(1).collect();
-                prop_assert!(reading(&sent, server).starts_with(&directory), "{} in {:?}", sent, directory);
+                prop_assert!(interpret(&sent, server).starts_with(&directory), "{} in {:?}", sent, directory);
             }
         }
     }

@@ -2,8 +2,8 @@
 
 use weir_config::request::path::RequestPath;
 
-use crate::route::matching::candidate::Wanted;
-use crate::route::matching::router::Hit;
+use crate::route::matching::candidate::MatchInput;
+use crate::route::matching::router::MatchedRoute;
 use crate::route::state::RouteState;
 
 /// Whether the request that is `wanted`, for `path`, comes to the same however its upstream reads that: to the same route, under
@@ -11,23 +11,23 @@ use crate::route::state::RouteState;
 ///
 /// Else a client could name one path to Weir and another to the server, and get past what is said of that.
 #[cold]
-pub(crate) fn make_no_difference<'c>(
+pub(crate) fn are_harmless<'c>(
     path: &RequestPath<'_>,
-    wanted: &Wanted<'_>,
-    find: impl Fn(&Wanted<'_>) -> Option<(&'c RouteState, Hit<'c>)>,
+    request: &MatchInput<'_>,
+    find: impl Fn(&MatchInput<'_>) -> Option<(&'c RouteState, MatchedRoute<'c>)>,
 ) -> bool {
-    let found = find(wanted);
-    path.readings().all(|reading| {
-        let read = find(&Wanted {
-            path: &reading,
-            ..*wanted
+    let found = find(request);
+    path.readings().all(|variant| {
+        let read = find(&MatchInput {
+            path: &variant,
+            ..*request
         });
         match (found, read) {
             (Some((route, hit)), Some((_, read))) => {
-                let ways = [(hit.path, &**path.normal()), (read.path, &*reading)];
+                let paths = [(hit.path, &**path.normal()), (read.path, &*variant)];
                 hit.route == read.route
                     && route.destinations().all(|one| {
-                        one.plan.concerns_alike(path.normal(), &reading) && one.action.asks_alike(ways)
+                        one.charge_plan.treats_equally(path.normal(), &variant) && one.action.rewrites_equally(paths)
                     })
             }
             (None, None) => true,

@@ -4,14 +4,14 @@
 //! its parameters, whichever applies the restrictions of all readings.
 
 use weir_config::request::path::{
-    EscapedSlashes, RequestPath, Written, last_parameter, normalize, parameter_readings, rooted,
+    EscapedSlashes, RequestPath, RawPath, last_parameter, normalize, parameter_variants, with_leading_slash,
     without_parameters,
 };
 use weir_config::{Forward, PathChange, PathMatch, RouteAction, RouteConfig, literal_prefix};
 
-use crate::route::matching::candidate::Wanted;
-use crate::route::matching::router::Hit;
-use crate::route::rewrite::path::changed_path;
+use crate::route::matching::candidate::MatchInput;
+use crate::route::matching::router::MatchedRoute;
+use crate::route::rewrite::path::rewrite_path;
 use crate::route::state::RouteState;
 
 /// The form of a path that routes and `path:` selectors match.
@@ -26,7 +26,7 @@ pub(crate) enum PathForm {
 impl PathForm {
     /// Returns `path` in this form.
     #[inline]
-    pub(crate) fn of<'p>(self, path: &'p RequestPath<'_>) -> &'p str {
+    pub(crate) fn select<'p>(self, path: &'p RequestPath<'_>) -> &'p str {
         match self {
             Self::Literal => path.normal(),
             Self::WithoutParameters => path.counted(),
@@ -35,16 +35,16 @@ impl PathForm {
 }
 
 /// A route, how it matched, and the form of the path that it matched.
-pub(crate) type Found<'c> = (&'c RouteState, Hit<'c>, PathForm);
+pub(crate) type ResolvedRoute<'c> = (&'c RouteState, MatchedRoute<'c>, PathForm);
 
 /// One way in which a server can read the path, with its route.
-struct Reading<'c> {
+struct PathVariant<'c> {
     path: String,
     route: &'c RouteState,
     config: &'c RouteConfig,
-    hit: Hit<'c>,
+    hit: MatchedRoute<'c>,
     /// Whether it lacks parameters that the route itself spells out, so that the route's rewrite does not apply to it.
-    lacks_own_parameters: bool,
+    lacks_route_parameters: bool,
 }
 
 /// Returns the route for `path`, whose literal form is `wanted` and has the route `literal`. `None` if each choice would let
@@ -52,52 +52,52 @@ struct Reading<'c> {
 #[cold]
 pub(crate) fn route_with_parameters<'c>(
     (path, slashes): (&RequestPath<'_>, EscapedSlashes),
-    wanted: &Wanted<'_>,
-    literal: (&'c RouteState, Hit<'c>),
+    request: &MatchInput<'_>,
+    literal: (&'c RouteState, MatchedRoute<'c>),
     routes: &'c [RouteConfig],
-    find: impl Fn(&Wanted<'_>) -> Option<(&'c RouteState, Hit<'c>)>,
-) -> Option<Found<'c>> {
-    let route_of = |path: &str| find(&Wanted { path, ..*wanted });
-    let reading = |path: String, (route, hit): (&'c RouteState, Hit<'c>)| Reading {
+    find: impl Fn(&MatchInput<'_>) -> Option<(&'c RouteState, MatchedRoute<'c>)>,
+) -> Option<ResolvedRoute<'c>> {
+    let route_of = |path: &str| find(&MatchInput { path, ..*request });
+    let variant = |path: String, (route, hit): (&'c RouteState, MatchedRoute<'c>)| PathVariant {
         path,
         route,
         config: &routes[hit.route],
         hit,
-        lacks_own_parameters: false,
+        lacks_route_parameters: false,
     };
-    let mut readings = vec![reading(wanted.path.to_owned(), literal)];
+    let mut variants = vec![variant(request.path.to_owned(), literal)];
     // A route for `/a;v=1` takes precedence over the route for `/a`, but not over one for `/a/admin`.
-    let spelled = split_spelled(literal.1.path, wanted.path);
+    let spelled = split_at_parameter(literal.1.path, request.path);
     let overridden = spelled.map(|(head, _)| route_of(&without_parameters(head)).map(|(_, hit)| hit.route));
-    for other in parameter_readings(wanted.path, slashes) {
+    for other in parameter_variants(request.path, slashes) {
         let found = route_of(&other);
-        readings.push(if overridden == Some(found.map(|(_, hit)| hit.route)) {
-            Reading {
-                lacks_own_parameters: true,
-                ..reading(other, literal)
+        variants.push(if overridden == Some(found.map(|(_, hit)| hit.route)) {
+            PathVariant {
+                lacks_route_parameters: true,
+                ..variant(other, literal)
             }
         } else {
-            reading(other, found?)
+            variant(other, found?)
         });
     }
     if let Some((head, tail)) = spelled {
-        for tail in parameter_readings(tail, slashes) {
+        for tail in parameter_variants(tail, slashes) {
             let other = format!("{head}{tail}");
             let found = route_of(&other)?;
-            readings.push(reading(other, found));
+            variants.push(variant(other, found));
         }
     }
-    let literal = readings.first()?;
-    let is_safe = |chosen: &Reading<'_>| {
-        readings
+    let literal = variants.first()?;
+    let is_safe = |chosen: &PathVariant<'_>| {
+        variants
             .iter()
             .all(|other| chosen.covers(other, path.counted(), slashes))
-            && chosen.rewrites_alike(wanted.path, &readings, slashes)
+            && chosen.rewrites_consistently(request.path, &variants, slashes)
     };
     if is_safe(literal) {
         return Some((literal.route, literal.hit, PathForm::Literal));
     }
-    let stripped = readings.iter().find(|reading| reading.path == path.counted())?;
+    let stripped = variants.iter().find(|variant| variant.path == path.counted())?;
     // The routes do not expose the literal path of another upstream.
     let is_exposed = !stripped.forwards() || stripped.config.upstreams().eq(literal.config.upstreams());
     (is_exposed && is_safe(stripped)).then_some((stripped.route, stripped.hit, PathForm::WithoutParameters))
@@ -106,19 +106,19 @@ pub(crate) fn route_with_parameters<'c>(
 /// Returns whether the route of a path as it was `sent` applies all restrictions of the route of its [`RequestPath::decoded`] form.
 #[cold]
 pub(crate) fn covers_decoded<'c>(
-    sent: (&RequestPath<'_>, Found<'c>),
-    decoded: (&RequestPath<'_>, Found<'c>),
+    sent: (&RequestPath<'_>, ResolvedRoute<'c>),
+    decoded: (&RequestPath<'_>, ResolvedRoute<'c>),
     routes: &'c [RouteConfig],
     slashes: EscapedSlashes,
 ) -> bool {
-    let reading = |(path, (route, hit, form)): (&RequestPath<'_>, Found<'c>)| Reading {
-        path: form.of(path).to_owned(),
+    let variant = |(path, (route, hit, form)): (&RequestPath<'_>, ResolvedRoute<'c>)| PathVariant {
+        path: form.select(path).to_owned(),
         route,
         config: &routes[hit.route],
         hit,
-        lacks_own_parameters: false,
+        lacks_route_parameters: false,
     };
-    reading(sent).covers(&reading(decoded), decoded.0.counted(), slashes)
+    variant(sent).covers(&variant(decoded), decoded.0.counted(), slashes)
 }
 
 /// Returns whether `matched` spells out an encoding. Such a route is meant for the path as it was sent.
@@ -130,7 +130,7 @@ pub(crate) fn has_encoding(matched: &PathMatch) -> bool {
 }
 
 /// Splits `path` after the last segment in which `matched` spells out a parameter.
-fn split_spelled<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p str)> {
+fn split_at_parameter<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p str)> {
     let start = match matched {
         PathMatch::Exact(text) | PathMatch::Prefix(text) | PathMatch::Start(text) => last_parameter(text),
         PathMatch::Regex(pattern) => last_parameter(&literal_prefix(pattern.as_str()).0),
@@ -139,7 +139,7 @@ fn split_spelled<'p>(matched: &PathMatch, path: &'p str) -> Option<(&'p str, &'p
     path.split_at_checked(end.map_or(path.len(), |end| start + end))
 }
 
-impl Reading<'_> {
+impl PathVariant<'_> {
     fn forwards(&self) -> bool {
         self.config.upstreams().next().is_some()
     }
@@ -149,12 +149,12 @@ impl Reading<'_> {
         let paths = (&*self.path, &*other.path);
         let has_same_key = counted_form(&other.path, slashes).is_some_and(|key| key == counted);
         if self.hit.route == other.hit.route {
-            let mut plans = self.route.destinations().map(|to| &to.plan);
+            let mut plans = self.route.destinations().map(|to| &to.charge_plan);
             return plans.all(|plan| plan.covers(plan, paths, has_same_key));
         }
         let [own, theirs] = [self.route, other.route].map(|route| {
             let upstreams = route.destinations().filter(|to| to.upstream().is_some());
-            upstreams.map(|to| &to.plan).collect::<Vec<_>>()
+            upstreams.map(|to| &to.charge_plan).collect::<Vec<_>>()
         });
         !self.forwards()
             || (other.forwards()
@@ -168,11 +168,11 @@ impl Reading<'_> {
     }
 
     /// Whether the route's rewrite of the `literal` path leads each server where the route of its reading would lead it.
-    fn rewrites_alike(&self, literal: &str, readings: &[Self], slashes: EscapedSlashes) -> bool {
-        if readings.iter().all(|reading| reading.change().is_none()) {
+    fn rewrites_consistently(&self, literal: &str, variants: &[Self], slashes: EscapedSlashes) -> bool {
+        if variants.iter().all(|variant| variant.path_rewrite().is_none()) {
             return true;
         }
-        if let Some(PathChange::Regex(pattern, _)) = self.change()
+        if let Some(PathChange::Regex(pattern, _)) = self.path_rewrite()
             && last_parameter(pattern.as_str()).is_some()
             && pattern.matches(literal.as_bytes())
         {
@@ -181,7 +181,7 @@ impl Reading<'_> {
         let Some(sent) = self.rewritten(literal, slashes) else {
             return false;
         };
-        let mut served = parameter_readings(&sent, slashes);
+        let mut served = parameter_variants(&sent, slashes);
         served.extend(counted_form(&sent, slashes));
         // Replacing the prefix of `/a;x` gives `/new/;x`, which stays below `/new`.
         let is_served = |path: &str| {
@@ -189,9 +189,9 @@ impl Reading<'_> {
                 .iter()
                 .any(|one| one.trim_end_matches('/') == path.trim_end_matches('/'))
         };
-        let mut compared = readings.iter().filter(|other| {
+        let mut compared = variants.iter().filter(|other| {
             let is_same_route = other.hit.route == self.hit.route;
-            !other.lacks_own_parameters && (is_same_route || (self.forwards() && other.path != literal))
+            !other.lacks_route_parameters && (is_same_route || (self.forwards() && other.path != literal))
         });
         compared.all(|other| {
             let expected = other.rewritten(&other.path, slashes);
@@ -200,7 +200,7 @@ impl Reading<'_> {
         })
     }
 
-    fn change(&self) -> Option<&PathChange> {
+    fn path_rewrite(&self) -> Option<&PathChange> {
         match &self.config.action {
             RouteAction::Redirect(redirect) => redirect.path.as_ref(),
             action => action.forwards().next()?.path.as_ref(),
@@ -209,13 +209,13 @@ impl Reading<'_> {
 
     /// Returns the normalized `path` after the route's rewrite.
     fn rewritten(&self, path: &str, slashes: EscapedSlashes) -> Option<String> {
-        let changed = match self.change() {
+        let changed = match self.path_rewrite() {
             Some(change) => {
-                changed_path(change, self.hit.path, (path, &Written::normally(path)), slashes).ok()?
+                rewrite_path(change, self.hit.path, (path, &RawPath::normally(path)), slashes).ok()?
             }
             None => path.to_owned(),
         };
-        Some(normalize(&rooted(&changed), slashes).ok()?.into_owned())
+        Some(normalize(&with_leading_slash(&changed), slashes).ok()?.into_owned())
     }
 }
 

@@ -3,50 +3,50 @@
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderValue, Method};
 use weir_auth::{
-    Access, AuthConfig, Caller, Directory, FIELDS, Presentation, Rejection, Source, TokenRejection,
-    TokenTerms, Unproven,
+    AccessList, AuthConfig, Caller, ConsumerIndex, CONSUMER_HEADERS, AuthRequest, AuthRejection, CredentialSource, TokenRejection,
+    TokenPolicy, AuthFailure,
 };
 use weir_config::{CredentialType, RouteConfig};
 use weir_core::UnixMillis;
 
-use crate::local_reply::Refusal;
+use crate::local_reply::Rejection;
 
 /// How the requests of a route prove whom they are from, and who may make them.
-pub(crate) struct Authentication {
-    from: Box<[Source]>,
+pub(crate) struct RouteAuth {
+    sources: Box<[CredentialSource]>,
     /// Whether one of each kind is asked for.
-    each_kind: bool,
+    requires_each_kind: bool,
     /// What tokens have to say, where some are looked for.
-    tokens: Option<TokenTerms>,
-    access: Access,
-    options_pass: bool,
-    hides: bool,
+    token_policy: Option<TokenPolicy>,
+    access: AccessList,
+    skips_options: bool,
+    hides_credentials: bool,
     /// The place of the consumer that others count as.
     anonymous: Option<usize>,
     challenges: Vec<HeaderValue>,
 }
 
-impl Authentication {
+impl RouteAuth {
     /// What `config` asks for, of the consumers of `directory`.
-    pub(crate) fn new(config: &AuthConfig, directory: &Directory) -> Self {
-        let mut challenges: Vec<_> = config.from.iter().map(Source::challenge).collect();
+    pub(crate) fn new(config: &AuthConfig, directory: &ConsumerIndex) -> Self {
+        let mut challenges: Vec<_> = config.from.iter().map(CredentialSource::challenge).collect();
         challenges.sort_unstable();
         challenges.dedup();
-        let takes_tokens = config
+        let accepts_tokens = config
             .from
             .iter()
-            .any(|source| matches!(source, Source::Token(_)));
+            .any(|source| matches!(source, CredentialSource::Token(_)));
         let mut from = config.from.clone();
         if config.each_kind {
-            from.sort_by_key(CredentialType::of);
+            from.sort_by_key(CredentialType::from_source);
         }
         Self {
-            from: from.into(),
-            each_kind: config.each_kind,
-            tokens: takes_tokens.then(|| config.tokens.clone()),
-            access: Access::new(&config.allow, &config.deny, directory),
-            options_pass: config.options_pass,
-            hides: config.hide_credentials,
+            sources: from.into(),
+            requires_each_kind: config.each_kind,
+            token_policy: accepts_tokens.then(|| config.tokens.clone()),
+            access: AccessList::new(&config.allow, &config.deny, directory),
+            skips_options: config.options_pass,
+            hides_credentials: config.hide_credentials,
             anonymous: config
                 .anonymous
                 .as_ref()
@@ -57,7 +57,7 @@ impl Authentication {
 
     /// Whether requests with `method` pass without credentials.
     pub(crate) fn skips(&self, method: &Method) -> bool {
-        self.options_pass && method == Method::OPTIONS
+        self.skips_options && method == Method::OPTIONS
     }
 
     /// Verifies the credentials of a request.
@@ -66,11 +66,11 @@ impl Authentication {
     /// They are missing or invalid.
     pub(crate) fn verify<'d>(
         &self,
-        directory: &'d Directory,
+        directory: &'d ConsumerIndex,
         credentials: (&HeaderMap, &str),
         now: impl Fn() -> UnixMillis,
-    ) -> Result<Caller<'d>, Rejection> {
-        self.verify_in(&self.from, directory, credentials, now)
+    ) -> Result<Caller<'d>, AuthRejection> {
+        self.verify_in(&self.sources, directory, credentials, now)
     }
 
     /// Returns the caller as this route would identify it, given that `other` has identified the request as `caller`. `None` if
@@ -79,22 +79,22 @@ impl Authentication {
     /// Other credentials in the request do not count, because guessing them would escape the limits on failed logins.
     pub(crate) fn accept<'d>(
         &self,
-        directory: &'d Directory,
+        directory: &'d ConsumerIndex,
         (other, caller): (&Self, &Caller<'d>),
         credentials: (&HeaderMap, &str),
         now: impl Fn() -> UnixMillis,
     ) -> Option<Caller<'d>> {
         if caller.is_anonymous() {
             return self
-                .authorize(directory, Err(Unproven::Missing.into()), |_| ())
+                .authorize(directory, Err(AuthFailure::Missing.into()), |_| ())
                 .ok();
         }
         if !self.access.admits(caller) {
             return None;
         }
-        let is_accepted = |source: &&Source| CredentialType::of(source).is_in(&self.from);
-        let sources: Vec<_> = other.from.iter().filter(is_accepted).cloned().collect();
-        if sources.len() == other.from.len() && (other.tokens.is_none() || other.tokens == self.tokens) {
+        let is_accepted = |source: &&CredentialSource| CredentialType::from_source(source).is_in(&self.sources);
+        let sources: Vec<_> = other.sources.iter().filter(is_accepted).cloned().collect();
+        if sources.len() == other.sources.len() && (other.token_policy.is_none() || other.token_policy == self.token_policy) {
             return Some(caller.clone());
         }
         let again = self.verify_in(&sources, directory, credentials, now).ok()?;
@@ -105,24 +105,24 @@ impl Authentication {
     #[inline]
     fn verify_in<'d>(
         &self,
-        from: &[Source],
-        directory: &'d Directory,
+        from: &[CredentialSource],
+        directory: &'d ConsumerIndex,
         (headers, query): (&HeaderMap, &str),
         now: impl Fn() -> UnixMillis,
-    ) -> Result<Caller<'d>, Rejection> {
-        let request = Presentation {
+    ) -> Result<Caller<'d>, AuthRejection> {
+        let request = AuthRequest {
             headers,
             query,
-            tokens: self.tokens.as_ref().map(|terms| (terms, now())),
+            tokens: self.token_policy.as_ref().map(|terms| (terms, now())),
         };
-        let is_asked_with = |one: &Source, next: &Source| {
-            !self.each_kind || CredentialType::of(one) == CredentialType::of(next)
+        let are_alternatives = |one: &CredentialSource, next: &CredentialSource| {
+            !self.requires_each_kind || CredentialType::from_source(one) == CredentialType::from_source(next)
         };
         let mut caller = None;
-        for sources in from.chunk_by(is_asked_with) {
+        for sources in from.chunk_by(are_alternatives) {
             caller = Some(directory.authenticate_at(sources, request, &now)?);
         }
-        caller.ok_or(Unproven::Missing.into())
+        caller.ok_or(AuthFailure::Missing.into())
     }
 
     /// Applies the anonymous fallback and the ACL to the result of [`Self::verify`]. As in Kong, an invalid credential counts
@@ -132,15 +132,15 @@ impl Authentication {
     /// The request is unauthenticated, or its consumer is not allowed.
     pub(crate) fn authorize<'d>(
         &self,
-        directory: &'d Directory,
-        verified: Result<Caller<'d>, Rejection>,
+        directory: &'d ConsumerIndex,
+        verified: Result<Caller<'d>, AuthRejection>,
         on_identified: impl FnOnce(&Caller<'d>),
-    ) -> Result<Caller<'d>, Refusal> {
+    ) -> Result<Caller<'d>, Rejection> {
         let caller = verified.or_else(|rejection| {
-            let anonymous = self.anonymous.and_then(|place| directory.anonymous(place));
+            let anonymous = self.anonymous.and_then(|index| directory.anonymous(index));
             anonymous.ok_or_else(|| match rejection.token {
-                Some(TokenRejection::RouteClaim) => Refusal::Forbidden("the token lacks a required claim"),
-                _ => self.refusal(rejection.unproven),
+                Some(TokenRejection::RouteClaim) => Rejection::Forbidden("the token lacks a required claim"),
+                _ => self.rejection(rejection.unproven),
             })
         })?;
         // Before the access check, so that the log names a consumer that is then forbidden.
@@ -149,40 +149,40 @@ impl Authentication {
             Ok(caller)
         } else if caller.is_anonymous() && caller.consumer.groups.is_empty() {
             // Who proves to be somebody may be let in.
-            Err(self.refusal(Unproven::Missing))
+            Err(self.rejection(AuthFailure::Missing))
         } else {
-            Err(Refusal::Forbidden("You cannot consume this service"))
+            Err(Rejection::Forbidden("You cannot consume this service"))
         }
     }
 
-    fn refusal(&self, unproven: Unproven) -> Refusal {
-        if unproven == Unproven::Undecided {
-            return Refusal::KeysUnknown;
+    fn rejection(&self, failure: AuthFailure) -> Rejection {
+        if failure == AuthFailure::Undecided {
+            return Rejection::JwksUnavailable;
         }
-        Refusal::Unauthenticated {
+        Rejection::Unauthenticated {
             // Kong says that a key is missing only where it looks for one.
-            has_credential: unproven == Unproven::Wrong || !CredentialType::Key.is_in(&self.from),
+            has_credential: failure == AuthFailure::Wrong || !CredentialType::Key.is_in(&self.sources),
             challenges: self.challenges.clone(),
         }
     }
 
     /// Takes credentials out of the header fields that go upstream, if the upstream is not to see them.
-    pub(crate) fn hide(&self, headers: &mut HeaderMap) {
-        if self.hides {
-            self.from.iter().for_each(|source| source.hide(headers));
+    pub(crate) fn strip_headers(&self, headers: &mut HeaderMap) {
+        if self.hides_credentials {
+            self.sources.iter().for_each(|source| source.hide(headers));
         }
     }
 
     /// `target` without the credentials in its query, if the upstream is not to see them.
-    pub(crate) fn hidden_upstream(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
-        self.hides
-            .then(|| without_credentials(&self.from, target))
+    pub(crate) fn strip_query(&self, target: &PathAndQuery) -> Option<PathAndQuery> {
+        self.hides_credentials
+            .then(|| without_credentials(&self.sources, target))
             .flatten()
     }
 }
 
 /// `target` without what `sources` have in its query, if it has any of that.
-pub(crate) fn without_credentials(sources: &[Source], target: &PathAndQuery) -> Option<PathAndQuery> {
+pub(crate) fn without_credentials(sources: &[CredentialSource], target: &PathAndQuery) -> Option<PathAndQuery> {
     let mut query = None;
     for source in sources {
         let shown = query.as_deref().or(target.query()).unwrap_or_default();
@@ -201,7 +201,7 @@ pub(crate) fn without_credentials(sources: &[Source], target: &PathAndQuery) -> 
 }
 
 /// Where routes look for credentials in a query: the access log leaves them out, whatever becomes of a request.
-pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[Source]> {
+pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[CredentialSource]> {
     let all = routes
         .iter()
         .filter_map(|route| route.auth.as_ref())
@@ -216,8 +216,8 @@ pub(crate) fn sources_in_queries(routes: &[RouteConfig]) -> Box<[Source]> {
 }
 
 /// Tells an upstream whom a request is from, and nothing that the client says of it.
-pub(crate) fn announce(caller: Option<&Caller<'_>>, headers: &mut HeaderMap) {
-    for name in FIELDS {
+pub(crate) fn set_consumer_headers(caller: Option<&Caller<'_>>, headers: &mut HeaderMap) {
+    for name in CONSUMER_HEADERS {
         headers.remove(name);
     }
     if let Some(caller) = caller {
@@ -244,16 +244,16 @@ mod tests {
             }],
             issuers: Vec::new(),
         };
-        let directory = Directory::new(&[
+        let directory = ConsumerIndex::new(&[
             consumer("app", CredentialKind::Key, "k1"),
             consumer("ann", CredentialKind::Basic("ann".to_owned()), "ann:s3"),
         ]);
         let places = ["basic", "header:apikey", "query:apikey"];
         let config = AuthConfig {
             each_kind: true,
-            ..AuthConfig::new(places.iter().map(|place| place.parse().unwrap()).collect())
+            ..AuthConfig::new(places.iter().map(|index| index.parse().unwrap()).collect())
         };
-        let authentication = Authentication::new(&config, &directory);
+        let authentication = RouteAuth::new(&config, &directory);
         let password = ("authorization", "Basic YW5uOnMz");
         for (fields, query, expected) in [
             (&[password, ("apikey", "k1")][..], "", Some("ann")),
@@ -276,9 +276,9 @@ mod tests {
     fn a_hidden_key_leaves_the_rest_of_the_target_even_where_no_path_is_left() {
         let config = AuthConfig {
             hide_credentials: true,
-            ..AuthConfig::new(vec![Source::Query("key".to_owned())])
+            ..AuthConfig::new(vec![CredentialSource::Query("key".to_owned())])
         };
-        let authentication = Authentication::new(&config, &Directory::default());
+        let authentication = RouteAuth::new(&config, &ConsumerIndex::default());
         for (target, expected) in [
             ("/a?key=k&x=1", Some("/a?x=1")),
             ("/a?key=k", Some("/a")),
@@ -286,7 +286,7 @@ mod tests {
             ("?key=k", Some("?")),
             ("?", None),
         ] {
-            let hidden = authentication.hidden_upstream(&target.parse().unwrap());
+            let hidden = authentication.strip_query(&target.parse().unwrap());
             assert_eq!(hidden.as_ref().map(PathAndQuery::as_str), expected, "{target}");
         }
     }

@@ -6,17 +6,17 @@ use std::net::IpAddr;
 use http::header::{CONTENT_LENGTH, ORIGIN, SET_COOKIE, USER_AGENT};
 use http::{HeaderMap, HeaderValue, Method};
 use weir_config::{
-    CorrelationId, IdGenerator, IpRestriction, RouteTerms, SessionCookie, UrlScheme, UserAgents,
+    CorrelationId, IdGenerator, IpRestriction, RoutePolicies, SessionCookie, UrlScheme, UserAgents,
 };
 
 use super::cors::{Cors, is_preflight};
 use super::session_cookie::NewSession;
-use crate::local_reply::Refusal;
+use crate::local_reply::Rejection;
 use crate::protocol::http1::Violation;
-use crate::route::direct_response::OwnAnswer;
+use crate::route::direct_response::DirectResponse;
 
 /// The terms of a route, ready for its requests.
-pub(crate) struct Terms {
+pub(crate) struct PolicyChecks {
     cors: Option<Cors>,
     ip_restriction: Option<IpRestriction>,
     user_agents: Option<UserAgents>,
@@ -27,7 +27,7 @@ pub(crate) struct Terms {
 
 /// The values of a request that its response needs. They are boxed, because most routes have none.
 #[derive(Default)]
-pub(crate) struct Marks {
+pub(crate) struct PolicyState {
     origin: Option<Box<HeaderValue>>,
     /// It is a preflight: who answers it says all there is to say to the browser.
     is_preflight: bool,
@@ -35,7 +35,7 @@ pub(crate) struct Marks {
     session: Option<Box<NewSession>>,
 }
 
-impl Marks {
+impl PolicyState {
     /// The `Cookie` header that the client will send from now on, if this request gets a session cookie.
     pub(crate) fn new_session(&self) -> Option<&HeaderMap> {
         self.session.as_ref().map(|session| &session.cookie)
@@ -43,7 +43,7 @@ impl Marks {
 }
 
 /// What is asked of the shell, where a route needs it.
-pub(crate) trait Visitor {
+pub(crate) trait PolicyContext {
     /// Whom the request is from.
     fn client(&self) -> IpAddr;
     /// The scheme that the client used.
@@ -52,17 +52,17 @@ pub(crate) trait Visitor {
     fn new_id(&self, generator: IdGenerator) -> HeaderValue;
 }
 
-impl Terms {
+impl PolicyChecks {
     /// `None` where there are none, so that requests are not looked at.
-    pub(crate) fn new(terms: &RouteTerms) -> Option<Box<Self>> {
-        (*terms != RouteTerms::default()).then(|| {
+    pub(crate) fn new(config: &RoutePolicies) -> Option<Box<Self>> {
+        (*config != RoutePolicies::default()).then(|| {
             Box::new(Self {
-                cors: terms.cors.as_ref().map(Cors::new),
-                ip_restriction: terms.ip_restriction.clone(),
-                user_agents: terms.user_agents.clone(),
-                body_bytes_max: terms.body_bytes_max,
-                correlation_id: terms.correlation_id.clone(),
-                session_cookie: terms.session_cookie.clone(),
+                cors: config.cors.as_ref().map(Cors::new),
+                ip_restriction: config.ip_restriction.clone(),
+                user_agents: config.user_agents.clone(),
+                body_bytes_max: config.body_bytes_max,
+                correlation_id: config.correlation_id.clone(),
+                session_cookie: config.session_cookie.clone(),
             })
         })
     }
@@ -92,29 +92,29 @@ impl Terms {
     pub(crate) fn admit(
         &self,
         (method, headers): (&Method, &HeaderMap),
-        visitor: &impl Visitor,
-        marks: &mut Marks,
-    ) -> Result<Option<OwnAnswer>, Refusal> {
+        context: &impl PolicyContext,
+        state: &mut PolicyState,
+    ) -> Result<Option<DirectResponse>, Rejection> {
         if let Some(id) = &self.correlation_id {
             let sent = headers.get(&id.header).cloned();
-            marks.correlation_id = Some(Box::new(sent.unwrap_or_else(|| visitor.new_id(id.generator))));
+            state.correlation_id = Some(Box::new(sent.unwrap_or_else(|| context.new_id(id.generator))));
         }
         if let Some(agents) = &self.user_agents {
             check_agent(agents, headers)?;
         }
         if let Some(cors) = &self.cors {
-            marks.origin = headers.get(ORIGIN).cloned().map(Box::new);
-            marks.is_preflight = is_preflight(method, headers);
-            if cors.answers(method, headers) {
-                return Ok(Some(OwnAnswer::fields(cors.preflight(headers))));
+            state.origin = headers.get(ORIGIN).cloned().map(Box::new);
+            state.is_preflight = is_preflight(method, headers);
+            if cors.handles_preflight(method, headers) {
+                return Ok(Some(DirectResponse::headers(cors.preflight_headers(headers))));
             }
         }
         if let Some(restriction) = &self.ip_restriction
-            && !restriction.admits(visitor.client())
+            && !restriction.admits(context.client())
         {
-            return Err(Refusal::Restricted {
+            return Err(Rejection::IpRestricted {
                 status: restriction.status,
-                message: restriction.message.as_str().into(),
+                default_message: restriction.message.as_str().into(),
             });
         }
         let length = headers
@@ -122,44 +122,44 @@ impl Terms {
             .and_then(|length| length.to_str().ok());
         let length = length.and_then(|length| length.parse::<u64>().ok());
         if length > self.body_bytes_max && self.body_bytes_max.is_some() {
-            return Err(Refusal::Strict(Violation::BodyTooLarge));
+            return Err(Rejection::Protocol(Violation::BodyTooLarge));
         }
         if let Some(cookie) = &self.session_cookie {
-            marks.session = NewSession::unless_present(cookie, headers, visitor);
+            state.session = NewSession::unless_present(cookie, headers, context);
         }
         Ok(None)
     }
 
     /// Gives the request that goes upstream its name.
-    pub(crate) fn mark_request(&self, marks: &Marks, headers: &mut HeaderMap) {
-        if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id) {
+    pub(crate) fn apply_to_request(&self, state: &PolicyState, headers: &mut HeaderMap) {
+        if let (Some(id), Some(value)) = (&self.correlation_id, &state.correlation_id) {
             headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
     }
 
     /// Adds what clients are told with every response, errors of Weir's own among them: a page can read only those
     /// that say so.
-    pub(crate) fn mark_response(&self, marks: &Marks, headers: &mut HeaderMap) {
-        if let Some(cors) = self.cors.as_ref().filter(|_| !marks.is_preflight) {
-            cors.mark_response(marks.origin.as_deref(), headers);
+    pub(crate) fn apply_to_response(&self, state: &PolicyState, headers: &mut HeaderMap) {
+        if let Some(cors) = self.cors.as_ref().filter(|_| !state.is_preflight) {
+            cors.apply_to_response(state.origin.as_deref(), headers);
         }
-        if let (Some(id), Some(value)) = (&self.correlation_id, &marks.correlation_id)
+        if let (Some(id), Some(value)) = (&self.correlation_id, &state.correlation_id)
             && id.echo
         {
             headers.insert(id.header.clone(), HeaderValue::clone(value));
         }
-        if let Some(session) = &marks.session {
+        if let Some(session) = &state.session {
             headers.append(SET_COOKIE, session.set_cookie.clone());
         }
     }
 }
 
 /// Of two names, which one is meant is anybody's guess.
-fn check_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Refusal> {
+fn check_agent(agents: &UserAgents, headers: &HeaderMap) -> Result<(), Rejection> {
     let mut lines = headers.get_all(USER_AGENT).iter();
     match (lines.next(), lines.next()) {
-        (_, Some(_)) => Err(Refusal::BadRequest("Only one User-Agent header allowed")),
-        (Some(agent), None) if !agents.admits(agent.as_bytes()) => Err(Refusal::Forbidden("Forbidden")),
+        (_, Some(_)) => Err(Rejection::BadRequest("Only one User-Agent header allowed")),
+        (Some(agent), None) if !agents.admits(agent.as_bytes()) => Err(Rejection::Forbidden("Forbidden")),
         _ => Ok(()),
     }
 }

@@ -26,13 +26,13 @@ pub(crate) struct Cors {
 
 impl Cors {
     pub(crate) fn new(config: &CorsConfig) -> Self {
-        let names = |names: &[HeaderName]| listed(names.iter().map(HeaderName::as_str));
+        let names = |names: &[HeaderName]| join_names(names.iter().map(HeaderName::as_str));
         Self {
             methods: config
                 .methods
                 .iter()
                 .all(|method| method != "*")
-                .then(|| listed(config.methods.iter().map(Method::as_str))),
+                .then(|| join_names(config.methods.iter().map(Method::as_str))),
             headers: config.headers.as_deref().map(names),
             exposed: Some(&*config.exposed_headers)
                 .filter(|exposed| !exposed.is_empty())
@@ -43,21 +43,21 @@ impl Cors {
     }
 
     /// Whether the request is a preflight that Weir answers.
-    pub(crate) fn answers(&self, method: &Method, headers: &HeaderMap) -> bool {
+    pub(crate) fn handles_preflight(&self, method: &Method, headers: &HeaderMap) -> bool {
         !self.config.preflight_continue && is_preflight(method, headers)
     }
 
     /// What the answer to the preflight with `asked` says.
-    pub(crate) fn preflight(&self, asked: &HeaderMap) -> HeaderMap {
-        let mut answer = HeaderMap::new();
-        self.admit_origin(asked.get(ORIGIN), &mut answer);
+    pub(crate) fn preflight_headers(&self, request: &HeaderMap) -> HeaderMap {
+        let mut response = HeaderMap::new();
+        self.allow_origin(request.get(ORIGIN), &mut response);
         let headers = self
             .headers
             .as_ref()
-            .or(asked.get(ACCESS_CONTROL_REQUEST_HEADERS));
+            .or(request.get(ACCESS_CONTROL_REQUEST_HEADERS));
         // Browsers take a literal `*` as a method name if the request has credentials.
-        let methods = self.methods.as_ref().or(asked.get(ACCESS_CONTROL_REQUEST_METHOD));
-        let private = asked.get(REQUEST_PRIVATE_NETWORK).filter(|value| *value == TRUE);
+        let methods = self.methods.as_ref().or(request.get(ACCESS_CONTROL_REQUEST_METHOD));
+        let private = request.get(REQUEST_PRIVATE_NETWORK).filter(|value| *value == TRUE);
         let private = private.filter(|_| self.config.private_network);
         for (name, value) in [
             (ACCESS_CONTROL_ALLOW_METHODS, methods),
@@ -68,30 +68,30 @@ impl Cors {
             (ALLOW_PRIVATE_NETWORK, private),
         ] {
             if let Some(value) = value {
-                answer.insert(name, value.clone());
+                response.insert(name, value.clone());
             }
         }
-        answer
+        response
     }
 
     /// Says who may read a response to a request from `origin`, whatever the upstream says of it.
-    pub(crate) fn mark_response(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
+    pub(crate) fn apply_to_response(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
         headers.remove(ACCESS_CONTROL_ALLOW_ORIGIN);
         headers.remove(ACCESS_CONTROL_ALLOW_CREDENTIALS);
-        self.admit_origin(origin, headers);
+        self.allow_origin(origin, headers);
         if let Some(exposed) = &self.exposed {
             headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, exposed.clone());
         }
     }
 
-    fn admit_origin(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
-        let Origins::These(these) = &self.config.origins else {
+    fn allow_origin(&self, origin: Option<&HeaderValue>, headers: &mut HeaderMap) {
+        let Origins::These(allowed) = &self.config.origins else {
             headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, ANY);
             return;
         };
         // Or a cache would give one site the answer of another.
         headers.append(VARY, HeaderValue::from_name(ORIGIN));
-        let Some(origin) = origin.filter(|origin| these.iter().any(|one| is_met(one, origin))) else {
+        let Some(origin) = origin.filter(|origin| allowed.iter().any(|one| matches_origin(one, origin))) else {
             return;
         };
         headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
@@ -108,14 +108,14 @@ pub(crate) fn is_preflight(method: &Method, headers: &HeaderMap) -> bool {
         && headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
 }
 
-fn is_met(condition: &OriginMatch, origin: &HeaderValue) -> bool {
+fn matches_origin(condition: &OriginMatch, origin: &HeaderValue) -> bool {
     match condition {
         OriginMatch::Exact(exact) => origin.as_bytes().eq_ignore_ascii_case(exact.as_bytes()),
         OriginMatch::Regex(pattern) => pattern.matches(origin.as_bytes()),
     }
 }
 
-fn listed<'t>(texts: impl Iterator<Item = &'t str>) -> HeaderValue {
+fn join_names<'t>(texts: impl Iterator<Item = &'t str>) -> HeaderValue {
     let texts: Vec<_> = texts.collect();
     HeaderValue::try_from(texts.join(",")).expect("names of methods and header fields are visible ASCII")
 }

@@ -4,7 +4,7 @@ use http::header::COOKIE;
 use http::{HeaderMap, HeaderValue};
 use weir_config::{IdGenerator, SessionCookie, UrlScheme};
 
-use super::checks::Visitor;
+use super::checks::PolicyContext;
 use crate::upstream::cookie;
 
 /// A cookie for a client that has none.
@@ -18,7 +18,7 @@ impl NewSession {
     pub(crate) fn unless_present(
         config: &SessionCookie,
         headers: &HeaderMap,
-        visitor: &impl Visitor,
+        context: &impl PolicyContext,
     ) -> Option<Box<Self>> {
         if cookie(headers, config.name.as_bytes()).is_some() {
             return None;
@@ -26,11 +26,11 @@ impl NewSession {
         let pair = format!(
             "{}={}",
             config.name,
-            visitor.new_id(IdGenerator::Uuid).to_str().ok()?
+            context.new_id(IdGenerator::Uuid).to_str().ok()?
         );
         let mut set_cookie = format!("{pair}; {}", config.attributes);
         let is_secure = |attribute: &str| attribute.trim().eq_ignore_ascii_case("secure");
-        if visitor.scheme() == UrlScheme::Https && !config.attributes.split(';').any(is_secure) {
+        if context.scheme() == UrlScheme::Https && !config.attributes.split(';').any(is_secure) {
             set_cookie.push_str("; Secure");
         }
         Some(Box::new(Self {

@@ -1,6 +1,6 @@
 //! Rewrites the path of a request.
 
-use weir_config::request::path::{EscapedSlashes, PathError, Written, normalize};
+use weir_config::request::path::{EscapedSlashes, PathError, RawPath, normalize};
 use weir_config::{PathChange, PathMatch};
 
 /// `path`, which is `written` so, after `change`; empty where nothing is left of it. `matched` is how its route took it. What is
@@ -8,23 +8,23 @@ use weir_config::{PathChange, PathMatch};
 ///
 /// # Errors
 /// When a replacement puts together what is no path.
-pub(crate) fn changed_path(
+pub(crate) fn rewrite_path(
     change: &PathChange,
     matched: &PathMatch,
-    (path, written): (&str, &Written<'_>),
+    (path, raw): (&str, &RawPath<'_>),
     slashes: EscapedSlashes,
 ) -> Result<String, PathError> {
     // The rest of a segment may be dots, which meant nothing behind its beginning, and groups of one path can make dot
     // segments of another.
     let checked = |joined: &str| {
         normalize(joined, slashes)?;
-        Ok(Written::new(joined).into_text().into_owned())
+        Ok(RawPath::new(joined).into_text().into_owned())
     };
     match change {
         PathChange::Prefix(new) => {
-            let taken = taken(path, matched);
-            let rest = written.behind(taken);
-            match path.get(taken..).unwrap_or_default() {
+            let length = prefix_len(path, matched);
+            let rest = raw.behind(length);
+            match path.get(length..).unwrap_or_default() {
                 "/" if new.is_empty() && path == "/" => Ok(String::new()),
                 "" => Ok(new.clone()),
                 normal if normal.starts_with('/') => Ok(format!("{new}{rest}")),
@@ -33,12 +33,12 @@ pub(crate) fn changed_path(
         }
         PathChange::Full(new) => Ok(new.clone()),
         PathChange::Regex(pattern, replacement) => {
-            match replacement.expand_with(pattern, path, |group| written.part(group)) {
+            match replacement.expand_with(pattern, path, |group| raw.part(group)) {
                 Some(changed) if changed.is_empty() => Ok(changed),
                 Some(changed) if changed.starts_with('/') => checked(&changed),
                 // It begins with a group that begins within a path.
                 Some(changed) => checked(&format!("/{changed}")),
-                None => Ok(written.as_str().to_owned()),
+                None => Ok(raw.as_str().to_owned()),
             }
         }
     }
@@ -47,7 +47,7 @@ pub(crate) fn changed_path(
 /// The prefix that `change` removes from `path`, unless that is only the root.
 pub(crate) fn removed_prefix<'p>(change: &PathChange, matched: &PathMatch, path: &'p str) -> Option<&'p str> {
     let prefix = match change {
-        PathChange::Prefix(_) => path.get(..taken(path, matched)),
+        PathChange::Prefix(_) => path.get(..prefix_len(path, matched)),
         PathChange::Regex(pattern, _) => path.strip_suffix(pattern.capture(path, PathChange::REST)?),
         PathChange::Full(_) => None,
     };
@@ -55,7 +55,7 @@ pub(crate) fn removed_prefix<'p>(change: &PathChange, matched: &PathMatch, path:
 }
 
 /// How much of `path` the prefix took that matched it.
-fn taken(path: &str, matched: &PathMatch) -> usize {
+fn prefix_len(path: &str, matched: &PathMatch) -> usize {
     let prefix = match matched {
         PathMatch::Prefix(prefix) => prefix.trim_end_matches('/'),
         PathMatch::Start(start) => start,

@@ -7,16 +7,16 @@ use weir_config::QueryChanges;
 /// One parameter: its decoded name, and how it is written.
 struct Parameter<'q> {
     name: Cow<'q, str>,
-    written: Cow<'q, str>,
+    raw: Cow<'q, str>,
 }
 
 /// `query` after `changes`; `None` where nothing is left of it.
-pub(crate) fn changed_query(changes: &QueryChanges, query: Option<&str>) -> Option<String> {
-    let written = query
+pub(crate) fn rewrite_query(changes: &QueryChanges, query: Option<&str>) -> Option<String> {
+    let raw = query
         .unwrap_or_default()
         .split('&')
         .filter(|text| !text.is_empty());
-    let mut parameters: Vec<Parameter<'_>> = written.map(Parameter::read).collect();
+    let mut parameters: Vec<Parameter<'_>> = raw.map(Parameter::parse).collect();
     let has = |parameters: &[Parameter<'_>], name: &str| parameters.iter().any(|one| one.name == name);
     parameters.retain(|one| !changes.remove.iter().any(|name| *name == one.name));
     for (name, new) in &changes.rename {
@@ -28,7 +28,7 @@ pub(crate) fn changed_query(changes: &QueryChanges, query: Option<&str>) -> Opti
     }
     for (name, value) in &changes.replace {
         if has(&parameters, name) {
-            put(&mut parameters, name, value);
+            set_parameter(&mut parameters, name, value);
         }
     }
     for (name, value) in &changes.default {
@@ -37,52 +37,52 @@ pub(crate) fn changed_query(changes: &QueryChanges, query: Option<&str>) -> Opti
         }
     }
     for (name, value) in &changes.set {
-        put(&mut parameters, name, value);
+        set_parameter(&mut parameters, name, value);
     }
     let added = changes
         .add
         .iter()
         .map(|(name, value)| Parameter::new(name, value));
     parameters.extend(added);
-    let written: Vec<&str> = parameters.iter().map(|one| &*one.written).collect();
-    Some(written.join("&")).filter(|query| !query.is_empty())
+    let raw: Vec<&str> = parameters.iter().map(|one| &*one.raw).collect();
+    Some(raw.join("&")).filter(|query| !query.is_empty())
 }
 
 /// Gives `name` this value alone, in the place of its first.
-fn put<'q>(parameters: &mut Vec<Parameter<'q>>, name: &'q str, value: &str) {
-    let place = parameters.iter().position(|one| one.name == name);
+fn set_parameter<'q>(parameters: &mut Vec<Parameter<'q>>, name: &'q str, value: &str) {
+    let position = parameters.iter().position(|one| one.name == name);
     parameters.retain(|one| one.name != name);
-    let place = place.unwrap_or(parameters.len());
-    parameters.insert(place, Parameter::new(name, value));
+    let position = position.unwrap_or(parameters.len());
+    parameters.insert(position, Parameter::new(name, value));
 }
 
 impl<'q> Parameter<'q> {
-    fn read(written: &'q str) -> Self {
-        let name = form_urlencoded::parse(written.as_bytes()).next();
+    fn parse(raw: &'q str) -> Self {
+        let name = form_urlencoded::parse(raw.as_bytes()).next();
         Self {
             name: name.map_or(Cow::Borrowed(""), |(name, _)| name),
-            written: written.into(),
+            raw: raw.into(),
         }
     }
 
     fn new(name: &'q str, value: &str) -> Self {
-        let mut written = form_urlencoded::Serializer::new(String::new());
-        written.append_pair(name, value);
+        let mut raw = form_urlencoded::Serializer::new(String::new());
+        raw.append_pair(name, value);
         Self {
             name: name.into(),
-            written: written.finish().into(),
+            raw: raw.finish().into(),
         }
     }
 
     fn rename(&mut self, new: &'q str) {
-        let mut written: String = form_urlencoded::byte_serialize(new.as_bytes()).collect();
-        if let Some((_, value)) = self.written.split_once('=') {
-            written.push('=');
-            written.push_str(value);
+        let mut raw: String = form_urlencoded::byte_serialize(new.as_bytes()).collect();
+        if let Some((_, value)) = self.raw.split_once('=') {
+            raw.push('=');
+            raw.push_str(value);
         }
         *self = Self {
             name: new.into(),
-            written: written.into(),
+            raw: raw.into(),
         };
     }
 }
@@ -103,7 +103,7 @@ mod tests {
             add: vec![pair("tag", "a&b"), pair("tag", "c")],
             spellings: Vec::new(),
         };
-        let changed = |query: &str| changed_query(&changes, Some(query));
+        let changed = |query: &str| rewrite_query(&changes, Some(query));
         assert_eq!(
             changed("a=%2f+x&t%6Fken=1&q=%7e&page=3&&page=4&b&v&tag=0").as_deref(),
             Some("a=%2f+x&search+term=%7e&page=1&b&v=2&tag=0&lang=en&tag=a%26b&tag=c")
@@ -116,7 +116,7 @@ mod tests {
             remove: vec!["a".to_owned()],
             ..QueryChanges::default()
         };
-        assert_eq!(changed_query(&removal, Some("a=1&a=2")), None);
-        assert_eq!(changed_query(&removal, None), None);
+        assert_eq!(rewrite_query(&removal, Some("a=1&a=2")), None);
+        assert_eq!(rewrite_query(&removal, None), None);
     }
 }

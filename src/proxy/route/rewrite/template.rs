@@ -6,11 +6,11 @@ use http::{HeaderMap, HeaderValue};
 use weir_auth::Caller;
 use weir_config::request::path::{last_parameter, without_parameters};
 use weir_config::{
-    Changes, Circumstances, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
+    Changes, TemplateContext, HeaderChanges, PathMatch, Pattern, QueryChanges, RouteMatch, Template,
 };
 
 /// The values among the changes of a route that are worked out for each request.
-pub(crate) struct WorkedOut {
+pub(crate) struct Templates {
     /// Each with the text that it was read from.
     templates: Vec<(Box<[u8]>, Template)>,
     /// The regular expressions by which the route takes paths.
@@ -18,7 +18,7 @@ pub(crate) struct WorkedOut {
 }
 
 /// What a request says that a value may ask for.
-pub(crate) struct Said<'r> {
+pub(crate) struct TemplateInput<'r> {
     pub(crate) headers: &'r HeaderMap,
     pub(crate) query: Option<&'r str>,
     /// In normal form.
@@ -26,7 +26,7 @@ pub(crate) struct Said<'r> {
     pub(crate) caller: Option<&'r Caller<'r>>,
 }
 
-impl WorkedOut {
+impl Templates {
     /// Those of `headers` and `query`, for a route that takes what any of `matches` does. `None` where all are given.
     pub(crate) fn new(
         headers: &[&HeaderChanges],
@@ -53,42 +53,42 @@ impl WorkedOut {
         })
     }
 
-    /// `changes` for a request that has `said` so much.
-    pub(crate) fn headers(&self, changes: &HeaderChanges, said: &Said<'_>) -> HeaderChanges {
-        self.fill(changes, said, |value| HeaderValue::from_maybe_shared(value).ok())
+    /// `changes` for a request that has `input` so much.
+    pub(crate) fn expand_headers(&self, changes: &HeaderChanges, input: &TemplateInput<'_>) -> HeaderChanges {
+        self.expand(changes, input, |value| HeaderValue::from_maybe_shared(value).ok())
     }
 
     /// The same of its query.
-    pub(crate) fn query(&self, changes: &QueryChanges, said: &Said<'_>) -> QueryChanges {
-        self.fill(changes, said, |value| String::from_utf8(value).ok())
+    pub(crate) fn expand_query(&self, changes: &QueryChanges, input: &TemplateInput<'_>) -> QueryChanges {
+        self.expand(changes, input, |value| String::from_utf8(value).ok())
     }
 
     /// A name of whose value nothing comes loses what it had, where that was to be replaced.
-    fn fill<N: Clone, V: Clone + AsRef<[u8]>>(
+    fn expand<N: Clone, V: Clone + AsRef<[u8]>>(
         &self,
         changes: &Changes<N, V>,
-        said: &Said<'_>,
-        read: fn(Vec<u8>) -> Option<V>,
+        input: &TemplateInput<'_>,
+        parse: fn(Vec<u8>) -> Option<V>,
     ) -> Changes<N, V> {
-        let request = Request {
-            said,
+        let request = RequestContext {
+            input,
             patterns: &self.patterns,
         };
-        let value = |given: &V| {
-            let is_it = |(text, _): &&(Box<[u8]>, Template)| **text == *given.as_ref();
-            match self.templates.iter().find(is_it) {
-                None => Some(given.clone()),
+        let value = |configured: &V| {
+            let is_source = |(text, _): &&(Box<[u8]>, Template)| **text == *configured.as_ref();
+            match self.templates.iter().find(is_source) {
+                None => Some(configured.clone()),
                 Some((_, template)) => {
-                    let worked_out = template.work_out(&request);
-                    read(worked_out).filter(|value| !value.as_ref().is_empty())
+                    let expanded = template.work_out(&request);
+                    parse(expanded).filter(|value| !value.as_ref().is_empty())
                 }
             }
         };
         let mut remove = changes.remove.clone();
         let mut replaced = |pairs: &[(N, V)]| {
             let mut filled = Vec::with_capacity(pairs.len());
-            for (name, given) in pairs {
-                match value(given) {
+            for (name, configured) in pairs {
+                match value(configured) {
                     Some(value) => filled.push((name.clone(), value)),
                     None => remove.push(name.clone()),
                 }
@@ -99,7 +99,7 @@ impl WorkedOut {
         let added = |pairs: &[(N, V)]| {
             let filled = pairs
                 .iter()
-                .filter_map(|(name, given)| Some((name.clone(), value(given)?)));
+                .filter_map(|(name, configured)| Some((name.clone(), value(configured)?)));
             filled.collect()
         };
         Changes {
@@ -119,12 +119,12 @@ fn values<N, V>(changes: &Changes<N, V>) -> impl Iterator<Item = &V> {
     kinds.into_iter().flatten().map(|(_, value)| value)
 }
 
-struct Request<'r> {
-    said: &'r Said<'r>,
+struct RequestContext<'r> {
+    input: &'r TemplateInput<'r>,
     patterns: &'r [Pattern],
 }
 
-impl Request<'_> {
+impl RequestContext<'_> {
     fn capture_in<'p>(&self, path: &'p str, name: &str) -> Option<&'p [u8]> {
         let mut patterns = self.patterns.iter();
         patterns
@@ -133,29 +133,29 @@ impl Request<'_> {
     }
 }
 
-impl Circumstances for Request<'_> {
+impl TemplateContext for RequestContext<'_> {
     fn header(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        Some(self.said.headers.get(name)?.as_bytes().into())
+        Some(self.input.headers.get(name)?.as_bytes().into())
     }
 
     fn parameter(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        let mut parameters = form_urlencoded::parse(self.said.query?.as_bytes());
+        let mut parameters = form_urlencoded::parse(self.input.query?.as_bytes());
         let (_, value) = parameters.find(|(known, _)| known == name)?;
         Some(value.into_owned().into_bytes().into())
     }
 
     fn capture(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        if let Some(captured) = self.capture_in(self.said.path, name) {
+        if let Some(captured) = self.capture_in(self.input.path, name) {
             return Some(captured.into());
         }
         // The route may have matched the path without its parameters.
-        last_parameter(self.said.path)?;
-        let stripped = without_parameters(self.said.path);
+        last_parameter(self.input.path)?;
+        let stripped = without_parameters(self.input.path);
         Some(self.capture_in(&stripped, name)?.to_vec().into())
     }
 
     fn claim(&self, name: &str) -> Option<Cow<'_, [u8]>> {
-        Some(self.said.caller?.claim(name)?.as_bytes().into())
+        Some(self.input.caller?.claim(name)?.as_bytes().into())
     }
 }
 
@@ -176,16 +176,16 @@ mod tests {
     fn a_field_whose_value_comes_to_nothing_is_not_sent() {
         let key = "$(headers.apikey)";
         let changes = changes(key, key);
-        let worked_out = WorkedOut::new(&[&changes], &QueryChanges::default(), &[]).unwrap();
+        let expanded = Templates::new(&[&changes], &QueryChanges::default(), &[]).unwrap();
         let mut headers = HeaderMap::new();
         let filled = |headers: &HeaderMap| {
-            let said = Said {
+            let input = TemplateInput {
                 headers,
                 query: None,
                 path: "/",
                 caller: None,
             };
-            worked_out.headers(&changes, &said)
+            expanded.expand_headers(&changes, &input)
         };
         let nothing = filled(&headers);
         assert_eq!(nothing.remove, [http::header::AUTHORIZATION]);
@@ -198,8 +198,8 @@ mod tests {
     }
 
     #[test]
-    fn routes_whose_values_are_all_given_work_nothing_out() {
-        let given = changes("Bearer $5", "(none)");
-        assert!(WorkedOut::new(&[&given], &QueryChanges::default(), &[]).is_none());
+    fn routes_with_only_literal_values_have_no_templates() {
+        let configured = changes("Bearer $5", "(none)");
+        assert!(Templates::new(&[&configured], &QueryChanges::default(), &[]).is_none());
     }
 }

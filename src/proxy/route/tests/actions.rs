@@ -1,32 +1,32 @@
 //! What becomes of a path, and where a redirect leads.
 
-use weir_config::request::path::below;
+use weir_config::request::path::join_base_path;
 
 use super::*;
 
 /// The path and query that go upstream, or the URL of a redirect.
-fn led_to(settings: &str, url: &str) -> String {
+fn resolve_target(settings: &str, url: &str) -> String {
     let routes = routes(&format!("- {{name: r, {settings}}}\n"));
     let request = Request::new(url, &[]);
     let path = request.path();
     let router = Router::new(&routes);
-    let hit = router.find(&request.wanted(&path)).expect("a route");
+    let hit = router.find(&request.match_input(&path)).expect("a route");
     let states = states(&routes);
-    let asked = Asked {
+    let asked = ActionInput {
         may_keep_dots: false,
         scheme: UrlScheme::Http,
         host: &request.host,
         path: &path,
-        sent: Some(&request.target),
+        target: Some(&request.target),
         headers: &request.headers,
     };
     match states[0]
         .destination
-        .step(hit.path, &asked, EscapedSlashes::Refuse)
+        .resolve(hit.path, &asked, EscapedSlashes::Refuse)
     {
-        Ok(Step::Forward(_, path)) => below("", &path).to_string(),
-        Ok(Step::Answer(answer)) => answer.location().expect("a redirect").to_owned(),
-        Ok(Step::Refuse(status)) => status.to_string(),
+        Ok(RouteOutcome::Forward(_, path)) => join_base_path("", &path).to_string(),
+        Ok(RouteOutcome::Respond(answer)) => answer.location().expect("a redirect").to_owned(),
+        Ok(RouteOutcome::Reject(status)) => status.to_string(),
         Err(error) => error.to_string(),
     }
 }
@@ -122,7 +122,7 @@ fn a_path_is_rewritten_below_its_prefix_as_a_whole_or_by_a_pattern() {
         ("path_prefix: /", "h/a?", "/a?"),
     ] {
         assert_eq!(
-            led_to(&format!("upstream: app, {settings}"), url),
+            resolve_target(&format!("upstream: app, {settings}"), url),
             expected,
             "{settings} {url}"
         );
@@ -158,7 +158,7 @@ fn a_redirect_changes_what_it_names_and_leaves_the_rest() {
         ("path: /new", "/x", "/new"),
     ] {
         assert_eq!(
-            led_to(&format!("redirect: {{{redirect}}}"), url),
+            resolve_target(&format!("redirect: {{{redirect}}}"), url),
             expected,
             "{redirect} {url}"
         );

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use serde_json::{Value, json};
-use weir_config::request::path::below;
-use weir_kong::{Policies, convert};
+use weir_config::request::path::join_base_path;
+use weir_kong::{PolicyMapping, convert};
 
 use super::*;
 
@@ -65,8 +65,8 @@ impl KongRoute {
             parts.entry(part).or_default().push(path);
         }
         let found = parts.values().filter_map(|paths| {
-            let matched = paths.iter().find_map(|pattern| matched(pattern, path))?;
-            Some((self.priority(Some(paths[0])), matched))
+            let matched_len = paths.iter().find_map(|pattern| matched_len(pattern, path))?;
+            Some((self.priority(Some(paths[0])), matched_len))
         });
         found.collect()
     }
@@ -93,7 +93,7 @@ impl KongRoute {
 }
 
 /// How much of `path` the pattern of a route matches.
-fn matched(pattern: &str, path: &str) -> Option<usize> {
+fn matched_len(pattern: &str, path: &str) -> Option<usize> {
     match pattern.strip_prefix('~') {
         Some(regex) => {
             let found = regex::Regex::new(&format!("^{regex}")).unwrap().find(path);
@@ -104,18 +104,18 @@ fn matched(pattern: &str, path: &str) -> Option<usize> {
 }
 
 /// The place of the route that Kong chooses, and the path that it asks for, of a service whose path is `base`.
-fn by_kong(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize, String)> {
+fn kong_route(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize, String)> {
     let path = request.path().into_owned();
     let mut best: Option<(u64, usize, usize)> = None;
     for (at, route) in routes.iter().enumerate() {
-        for (priority, matched) in route.matches(request, &path) {
+        for (priority, matched_len) in route.matches(request, &path) {
             if best.is_none_or(|(other, ..)| priority > other) {
-                best = Some((priority, at, matched));
+                best = Some((priority, at, matched_len));
             }
         }
     }
-    let (_, at, matched) = best?;
-    let rest = match &path[if routes[at].strip_path { matched } else { 0 }..] {
+    let (_, at, matched_len) = best?;
+    let rest = match &path[if routes[at].strip_path { matched_len } else { 0 }..] {
         "/" if path == "/" => "",
         rest => rest,
     };
@@ -129,13 +129,13 @@ fn by_kong(routes: &[KongRoute], base: &str, request: &Request) -> Option<(usize
     Some((at, format!("{}{slash}{rest}", base.trim_end_matches('/'))))
 }
 
-fn some<T: Clone + std::fmt::Debug + 'static>(of: Vec<T>, most: usize) -> impl Strategy<Value = Vec<T>> {
-    let least = 0;
-    prop::sample::subsequence(of, least..=most)
+fn subset<T: Clone + std::fmt::Debug + 'static>(items: Vec<T>, len_max: usize) -> impl Strategy<Value = Vec<T>> {
+    let len_min = 0;
+    prop::sample::subsequence(items, len_min..=len_max)
 }
 
 fn route() -> impl Strategy<Value = KongRoute> {
-    let hosts = some(vec!["a.t", "b.a.t", "*.t", "*.a.t", "a.*", "b.a.*"], 2);
+    let hosts = subset(vec!["a.t", "b.a.t", "*.t", "*.a.t", "a.*", "b.a.*"], 2);
     let paths = vec![
         "/",
         "/a",
@@ -155,8 +155,8 @@ fn route() -> impl Strategy<Value = KongRoute> {
     );
     (
         hosts,
-        some(paths, 3),
-        some(vec!["GET", "POST"], 1),
+        subset(paths, 3),
+        subset(vec!["GET", "POST"], 1),
         headers,
         0..3_u64,
         any::<bool>(),
@@ -202,7 +202,7 @@ proptest! {
             "services": [{ "name": "s", "url": format!("http://h{base}") }],
             "routes": named.collect::<Value>(),
         });
-        let converted = convert("kong.json", &kong.to_string(), Policies::Followed);
+        let converted = convert("kong.json", &kong.to_string(), PolicyMapping::Followed);
         let converted = converted.map_err(|errors| TestCaseError::fail(format!("{errors}\n{kong:#}")))?;
         let text = &converted.yaml;
         let config = Config::from_yaml("w.yaml", &format!("node_id: a\n{text}"));
@@ -210,25 +210,25 @@ proptest! {
         let router = Router::new(&config.routes);
         for request in requests {
             let path = request.path();
-            let hit = router.find(&request.wanted(&path));
+            let hit = router.find(&request.match_input(&path));
             let found = hit.map(|hit| {
                 let route = &config.routes[hit.route];
-                let asked = Asked {
+                let asked = ActionInput {
 may_keep_dots: false,
                     scheme: UrlScheme::Http,
                     host: &request.host,
                     path: &path,
-                    sent: Some(&request.target),
+                    target: Some(&request.target),
                     headers: &request.headers,
                 };
-                let action = Action::new(route, &by_name(&config.upstreams));
-                let step = action.step(hit.path, &asked, EscapedSlashes::Refuse).unwrap();
-                let Step::Forward(_, target) = step else { panic!("{} forwards", route.name) };
+                let action = Action::new(route, &index_upstreams(&config.upstreams));
+                let step = action.resolve(hit.path, &asked, EscapedSlashes::Refuse).unwrap();
+                let RouteOutcome::Forward(_, target) = step else { panic!("{} forwards", route.name) };
                 let name = route.name.trim_end_matches("-regex");
-                let target = below(&config.upstreams[0].targets[0].base_path, &target);
+                let target = join_base_path(&config.upstreams[0].targets[0].base_path, &target);
                 (name[1..].parse::<usize>().unwrap(), target.to_string())
             });
-            let expected = by_kong(&routes, base, &request);
+            let expected = kong_route(&routes, base, &request);
             prop_assert_eq!(found, expected, "{:?}\n{}\n{:#}", request, text, kong);
         }
     }

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use weir_config::ListenerConfig;
 
-use super::random::{by_the_book, request, route};
+use super::random::{expected_route, request, route};
 use super::*;
 
 /// Listeners of these names; one without a name is empty here.
@@ -16,13 +16,13 @@ fn listeners(names: &[&str]) -> Vec<ListenerConfig> {
 }
 
 /// The routes that hold for one of `listeners`, each with its place among all.
-fn of_listener<'r>(routes: &'r [RouteConfig], listener: &ListenerConfig) -> Vec<(usize, &'r RouteConfig)> {
-    let holds = |route: &RouteConfig| {
+fn listener_routes<'r>(routes: &'r [RouteConfig], listener: &ListenerConfig) -> Vec<(usize, &'r RouteConfig)> {
+    let applies = |route: &RouteConfig| {
         let is_named = |name: &String| Some(name) == listener.name.as_ref();
         route.listeners.is_empty() || route.listeners.iter().any(is_named)
     };
     let all = routes.iter().enumerate();
-    all.filter(|(_, route)| holds(route)).collect()
+    all.filter(|(_, route)| applies(route)).collect()
 }
 
 proptest! {
@@ -39,13 +39,13 @@ proptest! {
         let listeners = listeners(&["a", "", "b", "c", ""]);
         let router = Router::by_listener(&routes, &listeners);
         for (place, listener) in listeners.iter().enumerate() {
-            let own = of_listener(&routes, listener);
+            let own = listener_routes(&routes, listener);
             let alone: Vec<_> = own.iter().map(|(_, route)| (*route).clone()).collect();
             for request in &requests {
                 let path = request.path();
-                let wanted = Wanted { listener: place, ..request.wanted(&path) };
+                let wanted = MatchInput { listener: place, ..request.match_input(&path) };
                 let found = router.find(&wanted).map(|hit| hit.route);
-                let expected = by_the_book(&alone, request).map(|index| own[index].0);
+                let expected = expected_route(&alone, request).map(|index| own[index].0);
                 prop_assert_eq!(found, expected, "{} {} at {}", request.host, request.target, place);
             }
         }

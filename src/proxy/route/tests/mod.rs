@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use http::uri::PathAndQuery;
 use http::{HeaderMap, HeaderName, Method};
-use weir_auth::Directory;
+use weir_auth::ConsumerIndex;
 use weir_config::request::path::{EscapedSlashes, PathError, normalize};
 use weir_config::{Config, PathMatch, RouteConfig, UrlScheme};
 use weir_core::IdentityHasher;
@@ -22,7 +22,7 @@ use weir_core::decide::Rules;
 use super::action::Action;
 use super::state::RouteState;
 use super::*;
-use crate::rate_limit::charge::plan::{ChargePlan, RuleBook};
+use crate::rate_limit::charge::plan::{ChargePlan, RuleIndex};
 
 /// The routes of a file that has `routes` as its last key.
 fn routes(routes: &str) -> Vec<RouteConfig> {
@@ -40,8 +40,8 @@ fn states(routes: &[RouteConfig]) -> Vec<RouteState> {
     );
     let config = config.unwrap_or_else(|errors| panic!("{errors}"));
     let (hasher, rules) = (IdentityHasher::new([0; 16]), Rules::new(Vec::new()));
-    let book = RuleBook::new(&config, &rules, &Directory::default());
-    let named = by_name(&config.upstreams);
+    let book = RuleIndex::new(&config, &rules, &ConsumerIndex::default());
+    let named = index_upstreams(&config.upstreams);
     let state = |route: &RouteConfig| {
         let counted = |upstream: Option<&str>| {
             let plan = ChargePlan::new(&book, (route, upstream), &hasher);
@@ -91,8 +91,8 @@ impl Request {
         normalize(self.target.path(), EscapedSlashes::Pass).unwrap()
     }
 
-    fn wanted<'r>(&'r self, path: &'r str) -> Wanted<'r> {
-        Wanted {
+    fn match_input<'r>(&'r self, path: &'r str) -> MatchInput<'r> {
+        MatchInput {
             listener: 0,
             host: &self.host,
             path,
@@ -105,7 +105,7 @@ impl Request {
 
     /// The name of the route that takes it.
     fn route<'c>(&self, router: &Router, routes: &'c [RouteConfig]) -> Option<&'c str> {
-        let hit = router.find(&self.wanted(&self.path()))?;
+        let hit = router.find(&self.match_input(&self.path()))?;
         Some(&routes[hit.route].name)
     }
 }

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 
 use proptest::prelude::*;
 use weir_config::{
-    HeaderMatch, HostMatch, Pattern, QueryMatch, ResponseChanges, RouteAction, RouteMatch, RouteTerms,
+    HeaderMatch, HostMatch, Pattern, QueryMatch, ResponseChanges, RouteAction, RouteMatch, RoutePolicies,
     ValueMatch,
 };
 
 use super::*;
 
 /// The route that the rules in words choose: of all matches that take the request the highest in rank.
-pub(super) fn by_the_book(routes: &[RouteConfig], request: &Request) -> Option<usize> {
+pub(super) fn expected_route(routes: &[RouteConfig], request: &Request) -> Option<usize> {
     let path = request.path().into_owned();
     let mut best = None;
     for (index, route) in routes.iter().enumerate() {
@@ -54,15 +54,15 @@ pub(super) fn by_the_book(routes: &[RouteConfig], request: &Request) -> Option<u
     best.map(|(_, index)| index)
 }
 
-fn host_rank(host: &HostMatch, asked: &str) -> Option<(u8, usize)> {
+fn host_rank(host: &HostMatch, requested: &str) -> Option<(u8, usize)> {
     match host {
-        HostMatch::Exact(name) => (name == asked).then_some((4, name.len())),
-        HostMatch::Child(name) => asked
+        HostMatch::Exact(name) => (name == requested).then_some((4, name.len())),
+        HostMatch::Child(name) => requested
             .split_once('.')
             .filter(|(_, parent)| parent == name)
             .map(|_| (3, name.len())),
-        HostMatch::Below(name) => asked.ends_with(&format!(".{name}")).then_some((2, name.len())),
-        HostMatch::Above(name) => asked.starts_with(&format!("{name}.")).then_some((1, name.len())),
+        HostMatch::Below(name) => requested.ends_with(&format!(".{name}")).then_some((2, name.len())),
+        HostMatch::Above(name) => requested.starts_with(&format!("{name}.")).then_some((1, name.len())),
     }
 }
 
@@ -195,7 +195,7 @@ pub(super) fn route() -> impl Strategy<Value = RouteConfig> {
         }),
         auth: None,
         response_headers: ResponseChanges::default(),
-        terms: RouteTerms::default(),
+        terms: RoutePolicies::default(),
     })
 }
 
@@ -222,8 +222,8 @@ proptest! {
         let router = Router::new(&routes);
         for request in requests {
             let path = request.path();
-            let found = router.find(&request.wanted(&path)).map(|hit| hit.route);
-            prop_assert_eq!(found, by_the_book(&routes, &request), "{} {}", request.host, request.target);
+            let found = router.find(&request.match_input(&path)).map(|hit| hit.route);
+            prop_assert_eq!(found, expected_route(&routes, &request), "{} {}", request.host, request.target);
         }
     }
 }

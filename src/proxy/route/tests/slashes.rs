@@ -1,14 +1,14 @@
 //! Encoded slashes under any routes, judged by what servers make of them.
 
 use proptest::prelude::*;
-use weir_config::request::path::{RequestPath, Written};
+use weir_config::request::path::{RequestPath, RawPath};
 
-use super::random::{by_the_book, route};
+use super::random::{expected_route, route};
 use super::*;
 use crate::route::state::RouteState;
 
 /// What a server may take `path` for: `%2F`, `%5C`, both or none are separators to it.
-fn readings(path: &str) -> [String; 4] {
+fn variants(path: &str) -> [String; 4] {
     let decoded = |escaped: &[&str]| {
         let path = path.to_owned();
         escaped
@@ -27,11 +27,11 @@ fn passes(path: &str, request: &Request, states: &[RouteState], router: &Router)
             return false;
         }
     };
-    let find = |wanted: &Wanted<'_>| {
+    let find = |wanted: &MatchInput<'_>| {
         let hit = router.find(wanted)?;
         Some((&states[hit.route], hit))
     };
-    make_no_difference(&path, &request.wanted(path.normal()), find)
+    are_harmless(&path, &request.match_input(path.normal()), find)
 }
 
 proptest! {
@@ -45,11 +45,11 @@ proptest! {
     ) {
         let path = format!("/{}", pieces.concat());
         let request = |path: &str| Request::new(&format!("GET a.t{path}?p=1"), &[("x-a", "1")]);
-        let readings = readings(Written::new(&path).as_str());
-        let expected = by_the_book(&routes, &request(&readings[0]));
-        let is_one = readings.iter().all(|reading| {
+        let variants = variants(RawPath::new(&path).as_str());
+        let expected = expected_route(&routes, &request(&variants[0]));
+        let is_one = variants.iter().all(|reading| {
             let has_dots = reading.split('/').any(|segment| segment == "..");
-            !has_dots && by_the_book(&routes, &request(reading)) == expected
+            !has_dots && expected_route(&routes, &request(reading)) == expected
         });
         let (states, router) = (states(&routes), Router::new(&routes));
         prop_assert_eq!(passes(&path, &request(&path), &states, &router), is_one, "{}", path);

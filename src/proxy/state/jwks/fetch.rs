@@ -12,12 +12,12 @@ use hyper_util::rt::TokioIo;
 use thiserror::Error;
 use tokio::io::AsyncReadExt as _;
 use tokio::task::JoinSet;
-use weir_auth::{DiscoveryError, KeysUrl, NoKeys, PublishedKeys, TOKEN_BYTES_MAX};
+use weir_auth::{DiscoveryError, JwksUrl, EmptyJwks, JwksCache, TOKEN_BYTES_MAX};
 use weir_io::connector::Connector;
 
 use crate::transport::socket::Socket;
 use crate::transport::stream::Stream;
-use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerCheck, TlsError};
+use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust, TlsError};
 
 /// Enough for a hundred keys with their certificates.
 const DOCUMENT_BYTES_MAX: usize = 512 << 10;
@@ -48,14 +48,14 @@ pub(super) enum FetchError {
     #[error("discovered JWKS {0}: {1}")]
     Discovered(String, #[source] Box<Self>),
     #[error(transparent)]
-    Keys(#[from] NoKeys),
+    Keys(#[from] EmptyJwks),
     #[error("request timed out")]
     Timeout,
 }
 
 /// Fetches `keys` and updates their cache. Returns the number of keys.
-pub(super) async fn refresh(keys: &PublishedKeys, connector: &Connector) -> Result<usize, FetchError> {
-    let get = async |url: &KeysUrl| {
+pub(super) async fn refresh(keys: &JwksCache, connector: &Connector) -> Result<usize, FetchError> {
+    let get = async |url: &JwksUrl| {
         let response = tokio::time::timeout(TIMEOUT, get(url, keys, connector)).await;
         response.unwrap_or(Err(FetchError::Timeout))
     };
@@ -69,7 +69,7 @@ pub(super) async fn refresh(keys: &PublishedKeys, connector: &Connector) -> Resu
     Ok(keys.renew(&document)?)
 }
 
-async fn get(url: &KeysUrl, keys: &PublishedKeys, connector: &Connector) -> Result<Bytes, FetchError> {
+async fn get(url: &JwksUrl, keys: &JwksCache, connector: &Connector) -> Result<Bytes, FetchError> {
     let mut request = Request::new(Empty::<Bytes>::new());
     *request.uri_mut() = url.path.clone().into();
     let headers = request.headers_mut();
@@ -86,12 +86,12 @@ async fn get(url: &KeysUrl, keys: &PublishedKeys, connector: &Connector) -> Resu
         );
     }
     let stream = if url.tls {
-        let socket = Socket(connector.tunneled(&url.host, url.port).await?);
+        let socket = Socket(connector.connect_tunneled(&url.host, url.port).await?);
         let tls = client_tls(keys.options().ca().map(Path::to_owned)).await?;
         Stream::Tls(Box::new(tls.connect(&url.host, socket).await?))
     } else {
         // A proxy could replace keys that are sent in plaintext.
-        Stream::Plain(Socket(connector.direct(&url.host, url.port).await?))
+        Stream::Plain(Socket(connector.connect_direct(&url.host, url.port).await?))
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // Dropping the set closes the connection.
@@ -122,9 +122,9 @@ async fn bearer_token(path: &Path) -> io::Result<HeaderValue> {
 async fn client_tls(ca: Option<PathBuf>) -> Result<ClientTls, FetchError> {
     let load = move || {
         let options = ClientTlsOptions {
-            check: ca
+            trust: ca
                 .as_deref()
-                .map_or(ServerCheck::System, ServerCheck::Authorities),
+                .map_or(ServerTrust::System, ServerTrust::CaFile),
             identity: None,
             http2: false,
         };

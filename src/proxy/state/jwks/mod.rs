@@ -15,7 +15,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng};
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
-use weir_auth::PublishedKeys;
+use weir_auth::JwksCache;
 use weir_config::DnsConfig;
 use weir_io::connector::Connector;
 
@@ -23,18 +23,18 @@ use crate::runtime::background::BackgroundThread;
 use fetch::refresh;
 
 /// Refresh interval, and so the longest time that a withdrawn key stays valid.
-const REFRESH: Duration = Duration::from_secs(600);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum interval between fetches caused by unknown keys, because any client can name one.
-const MISS_PAUSE: Duration = Duration::from_secs(10);
+const MISS_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum backoff after consecutive failures; the first is one second.
-const RETRY_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// How long a request waits for keys: enough for two TLS connections across continents.
 const REQUEST_WAIT: Duration = Duration::from_secs(2);
 /// Maximum number of requests that wait for keys at once.
 const WAITERS_MAX: usize = 1024;
 
 /// A running thread, which ends when this is dropped.
-pub(crate) struct IssuerWatch {
+pub(crate) struct JwksRefresher {
     _thread: BackgroundThread,
 }
 
@@ -81,7 +81,7 @@ impl KeySignals {
     }
 
     /// Waits until a token needs a key that `keys` lacks.
-    async fn miss_in(&self, keys: &PublishedKeys) {
+    async fn wait_for_miss(&self, keys: &JwksCache) {
         loop {
             let missed = self.missed.notified();
             if keys.is_missed() {
@@ -92,13 +92,13 @@ impl KeySignals {
     }
 }
 
-impl IssuerWatch {
+impl JwksRefresher {
     /// Starts refreshing `keys`; `None` if there are none.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub(crate) fn start(
-        keys: Vec<Arc<PublishedKeys>>,
+        keys: Vec<Arc<JwksCache>>,
         dns: &DnsConfig,
         signals: &Arc<KeySignals>,
     ) -> io::Result<Option<Self>> {
@@ -110,7 +110,7 @@ impl IssuerWatch {
         let run = move || {
             let connector = Rc::new(connector);
             for keys in keys {
-                tokio::task::spawn_local(keep_fresh(keys, Rc::clone(&connector), Arc::clone(&signals)));
+                tokio::task::spawn_local(refresh_loop(keys, Rc::clone(&connector), Arc::clone(&signals)));
             }
         };
         let thread = BackgroundThread::spawn("weir-issuers", run, |error| {
@@ -121,7 +121,7 @@ impl IssuerWatch {
 }
 
 /// Refreshes `keys` until the task is dropped.
-async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals: Arc<KeySignals>) {
+async fn refresh_loop(keys: Arc<JwksCache>, connector: Rc<Connector>, signals: Arc<KeySignals>) {
     let mut rng = SmallRng::from_os_rng();
     let (mut failures, mut known) = (0, 0);
     let mut misses_from = Instant::now();
@@ -135,7 +135,7 @@ async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals:
                     weir_telemetry::log::info!(%url, count, "fetched JWKS");
                 }
                 (failures, known) = (0, count);
-                REFRESH
+                REFRESH_INTERVAL
             }
             Err(error) => {
                 if failures == 0 {
@@ -143,28 +143,28 @@ async fn keep_fresh(keys: Arc<PublishedKeys>, connector: Rc<Connector>, signals:
                 }
                 keys.fetch_failed(error.to_string());
                 failures += 1;
-                pause_after(failures)
+                backoff(failures)
             }
         };
         let miss = async {
             sleep_until(misses_from).await;
             keys.set_paused(false);
-            signals.miss_in(&keys).await;
+            signals.wait_for_miss(&keys).await;
         };
         // Jitter spreads the fetches of nodes that started together.
         if timeout(pause.mul_f64(rng.random_range(0.9..=1.0)), miss)
             .await
             .is_ok()
         {
-            misses_from = Instant::now() + MISS_PAUSE;
+            misses_from = Instant::now() + MISS_INTERVAL;
         }
     }
 }
 
 /// The backoff after consecutive `failures`.
-fn pause_after(failures: u32) -> Duration {
+fn backoff(failures: u32) -> Duration {
     let pause = Duration::from_secs(1 << failures.saturating_sub(1).min(16));
-    pause.min(RETRY_MAX)
+    pause.min(BACKOFF_MAX)
 }
 
 #[cfg(test)]
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn an_issuer_that_is_down_is_asked_less_and_less_often_up_to_once_a_minute() {
-        let pauses = [1, 2, 3, 6, 7, 99].map(|failures| pause_after(failures).as_secs());
+        let pauses = [1, 2, 3, 6, 7, 99].map(|failures| backoff(failures).as_secs());
         assert_eq!(pauses, [1, 2, 4, 32, 60, 60]);
     }
 }

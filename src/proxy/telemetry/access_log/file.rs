@@ -24,8 +24,8 @@ pub(super) fn open(path: &Path) -> io::Result<File> {
 /// end.
 pub(super) fn check(path: &Path) -> io::Result<()> {
     match std::fs::metadata(path) {
-        Ok(about) if about.is_file() => OpenOptions::new().append(true).open(path).map(drop),
-        Ok(about) if about.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+        Ok(metadata) if metadata.is_file() => OpenOptions::new().append(true).open(path).map(drop),
+        Ok(metadata) if metadata.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             // What is missing of its folders is made in the nearest that is there.

@@ -7,15 +7,15 @@ use std::time::{Duration, SystemTime};
 use http::Version;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
-use weir_core::Tokens;
-use weir_core::text::{is_plain, plain_json};
+use weir_core::LlmTokens;
+use weir_core::text::{is_safe_char, sanitize_json};
 
 /// Capacity for a typical line, so that it needs one allocation.
 const LINE_BYTES: usize = 768;
 
 /// The fields of a log line.
 #[derive(Serialize)]
-pub(super) struct Line<'a> {
+pub(super) struct LogLine<'a> {
     #[serde(serialize_with = "rfc3339")]
     pub(super) time: SystemTime,
     pub(super) request_id: Option<&'a str>,
@@ -52,7 +52,7 @@ pub(super) struct Line<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) model: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) tokens: Option<Tokens>,
+    pub(super) tokens: Option<LlmTokens>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) estimated: Option<&'static str>,
 }
@@ -65,14 +65,14 @@ pub(super) struct TextBuffers {
     date: Option<(i64, String)>,
 }
 
-impl Line<'_> {
+impl LogLine<'_> {
     /// Formats the line as one JSON object. Unknown values are null.
     pub(super) fn as_json(&self) -> Vec<u8> {
         let mut line = Vec::with_capacity(LINE_BYTES);
         // Serializing strings and numbers into memory does not fail, and the result is UTF-8.
         let _ = serde_json::to_writer(&mut line, self);
         let mut line = String::from_utf8(line).unwrap_or_default();
-        let escaped = match plain_json(&line) {
+        let escaped = match sanitize_json(&line) {
             Cow::Borrowed(_) => None,
             Cow::Owned(escaped) => Some(escaped),
         };
@@ -147,7 +147,7 @@ impl Line<'_> {
 }
 
 /// Converts at most `bytes_max` bytes of client input to UTF-8. Longer input is truncated and marked with an ellipsis.
-pub(super) fn clipped(bytes: &[u8], bytes_max: usize) -> Cow<'_, str> {
+pub(super) fn truncate_utf8(bytes: &[u8], bytes_max: usize) -> Cow<'_, str> {
     let kept = &bytes[..bytes.len().min(bytes_max)];
     // The strict conversion is several times faster for ASCII.
     let mut text = str::from_utf8(kept).map_or_else(|_| String::from_utf8_lossy(kept), Cow::Borrowed);
@@ -157,7 +157,7 @@ pub(super) fn clipped(bytes: &[u8], bytes_max: usize) -> Cow<'_, str> {
     text
 }
 
-fn by_name<S: Serializer>(costs: &[(String, u64)], serializer: S) -> Result<S::Ok, S::Error> {
+fn serialize_costs<S: Serializer>(costs: &[(String, u64)], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_map(costs.iter().map(|(rule, hits)| (rule, hits)))
 }
 
@@ -210,7 +210,7 @@ fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
         return line.push_str(text);
     }
     for char in text.chars() {
-        if is_plain(char) && !matches!(char, '"' | '\\') {
+        if is_safe_char(char) && !matches!(char, '"' | '\\') {
             line.push(char);
         } else if let Ok(byte) = u8::try_from(char) {
             let _ = write!(line, "\\x{byte:02X}");
@@ -226,8 +226,8 @@ fn push_field(line: &mut String, separator: &str, text: Option<&str>) {
 mod tests {
     use super::*;
 
-    fn line(user_agent: &str) -> Line<'_> {
-        Line {
+    fn line(user_agent: &str) -> LogLine<'_> {
+        LogLine {
             time: SystemTime::UNIX_EPOCH + Duration::from_micros(1_795_548_000_123_999),
             request_id: Some("id7"),
             client: "192.0.2.1",
@@ -281,7 +281,7 @@ mod tests {
     fn reused_buffers_give_the_same_lines_as_new_ones() {
         let mut buffers = TextBuffers::default();
         for (millis, agent) in [(999, "a"), (1_000, ""), (1_001, &*"b".repeat(9_000)), (0, "c")] {
-            let line = Line {
+            let line = LogLine {
                 time: SystemTime::UNIX_EPOCH + Duration::from_millis(millis),
                 ..line(agent)
             };
@@ -294,10 +294,10 @@ mod tests {
 
     #[test]
     fn a_text_line_ends_with_the_costs_and_the_usage() {
-        let line = Line {
+        let line = LogLine {
             cost: &[("tokens".to_owned(), 8), ("budget/trial".to_owned(), 21)],
             model: Some("a \"b"),
-            tokens: Some(Tokens {
+            tokens: Some(LlmTokens {
                 input: 1,
                 cache_read: 2,
                 cache_write: 3,
@@ -338,7 +338,7 @@ mod tests {
 
     #[test]
     fn long_text_is_cut_and_marked() {
-        assert_eq!(clipped(b"ab\xff", 3), "ab\u{fffd}");
-        assert_eq!(clipped(b"abcd", 3), "abc…");
+        assert_eq!(truncate_utf8(b"ab\xff", 3), "ab\u{fffd}");
+        assert_eq!(truncate_utf8(b"abcd", 3), "abc…");
     }
 }

@@ -21,14 +21,14 @@ use http::uri::PathAndQuery;
 use http::{Method, Request, StatusCode, Version};
 use rand::Rng;
 use weir_config::{AccessLogConfig, AccessLogFormat, AccessLogPath};
-use weir_core::Tokens;
+use weir_core::LlmTokens;
 use weir_telemetry::output::{self, Options, Output};
 
-use format::{Line, TextBuffers, clipped};
+use format::{LogLine, TextBuffers, truncate_utf8};
 
 /// The pause saves a wake-up and a system call for most lines.
-pub(crate) const OUTPUT: Options = Options {
-    pause: Duration::from_millis(10),
+pub(crate) const OUTPUT_OPTIONS: Options = Options {
+    idle_pause: Duration::from_millis(10),
     ..Options::new("the access log")
 };
 
@@ -40,7 +40,7 @@ const METHOD_BYTES_MAX: usize = 32;
 pub struct AccessLog {
     format: AccessLogFormat,
     sample_permille: u32,
-    text_bytes: usize,
+    text_bytes_max: usize,
     /// Outlives reloads that keep the path.
     output: Arc<Output>,
 }
@@ -55,10 +55,10 @@ impl AccessLog {
             return Ok(None);
         };
         let output = match config.path.clone() {
-            AccessLogPath::Stdout => Output::start(OUTPUT, output::stdout()?),
-            AccessLogPath::Stderr => Output::start(OUTPUT, io::stderr()),
+            AccessLogPath::Stdout => Output::start(OUTPUT_OPTIONS, output::stdout()?),
+            AccessLogPath::Stderr => Output::start(OUTPUT_OPTIONS, io::stderr()),
             AccessLogPath::File(path) => {
-                Output::start_reopening(OUTPUT, file::open(&path)?, move || Some(file::open(&path)))
+                Output::start_reopening(OUTPUT_OPTIONS, file::open(&path)?, move || Some(file::open(&path)))
             }
         };
         Ok(Some(Self::new(Arc::new(output?), format, config)))
@@ -80,7 +80,7 @@ impl AccessLog {
         Self {
             format,
             sample_permille: config.sample_permille,
-            text_bytes: config.text_bytes,
+            text_bytes_max: config.text_bytes,
             output,
         }
     }
@@ -90,7 +90,7 @@ impl AccessLog {
     }
 
     /// Waits for a bounded time until the queued lines are written.
-    pub(crate) fn finish(&self) {
+    pub(crate) fn flush(&self) {
         self.output.flush(output::FINAL_FLUSH);
     }
 
@@ -101,12 +101,12 @@ impl AccessLog {
         client: &HeaderValue,
         started: Instant,
         rng: &mut impl Rng,
-    ) -> Option<Box<Entry>> {
+    ) -> Option<Box<AccessEntry>> {
         if self.sample_permille < 1000 && rng.random_range(0..1000) >= self.sample_permille {
             return None;
         }
         let headers = request.headers();
-        Some(Box::new(Entry {
+        Some(Box::new(AccessEntry {
             log: Arc::clone(self),
             time: SystemTime::now(),
             started,
@@ -141,9 +141,9 @@ pub(crate) struct Outcome {
     /// The time until the upstream's response headers, if it answered.
     pub(crate) upstream_time: Option<Duration>,
     /// The rate limit decision, if any rule applied.
-    pub(crate) limit: Option<Verdict>,
+    pub(crate) limit: Option<LimitDecision>,
     /// The counted client.
-    pub(crate) counted: Option<Counted>,
+    pub(crate) counted: Option<CountedClient>,
     /// Its cost under each rule that counted it.
     pub(crate) costs: Vec<(String, u64)>,
     /// Its token usage, under a rule with `hits.usage`.
@@ -151,18 +151,18 @@ pub(crate) struct Outcome {
     /// The shadow rules that would have denied it.
     pub(crate) shadowed: Vec<String>,
     /// The reason for a response from Weir itself, as sent to the client.
-    pub(crate) refusal: Option<String>,
+    pub(crate) rejection: Option<String>,
     /// Why its JWT was rejected.
     pub(crate) token_rejection: Option<&'static str>,
 }
 
 impl Outcome {
     /// The label of the rate limit decision, if there was one, and the details of a denial.
-    pub(crate) fn verdict(&self) -> (Option<&'static str>, Option<&Denial>) {
+    pub(crate) fn decision(&self) -> (Option<&'static str>, Option<&Denial>) {
         match &self.limit {
             None => (None, None),
-            Some(Verdict::Admitted) => (Some("admitted"), None),
-            Some(Verdict::Denied(denial)) => (Some("denied"), Some(denial)),
+            Some(LimitDecision::Admitted) => (Some("admitted"), None),
+            Some(LimitDecision::Denied(denial)) => (Some("denied"), Some(denial)),
         }
     }
 }
@@ -170,20 +170,20 @@ impl Outcome {
 /// The tokens that a request was charged for.
 pub(crate) struct Usage {
     pub(crate) model: Option<String>,
-    pub(crate) tokens: Tokens,
+    pub(crate) tokens: LlmTokens,
     /// The reason, if the tokens are an estimate.
     pub(crate) estimated: Option<&'static str>,
 }
 
 /// The rate limit decision for a request.
-pub(crate) enum Verdict {
+pub(crate) enum LimitDecision {
     Admitted,
     Denied(Denial),
 }
 
 /// The client as counted by the rule that denied the request, or else by the rule with the least remaining.
 #[derive(Clone)]
-pub(crate) struct Counted {
+pub(crate) struct CountedClient {
     /// Name of the rule.
     pub(crate) rule: String,
     /// The client's identity, such as an address, a header value or a path.
@@ -201,7 +201,7 @@ pub(crate) struct Denial {
 
 /// The entry of one request. It is written when dropped: after the last byte of the response, or when the client
 /// disconnects.
-pub(crate) struct Entry {
+pub(crate) struct AccessEntry {
     log: Arc<AccessLog>,
     time: SystemTime,
     started: Instant,
@@ -217,14 +217,14 @@ pub(crate) struct Entry {
     complete: bool,
 }
 
-impl Entry {
+impl AccessEntry {
     /// Replaces the logged request target with one that contains no secrets.
-    pub(crate) fn retarget(&mut self, target: PathAndQuery) {
+    pub(crate) fn set_target(&mut self, target: PathAndQuery) {
         self.target = Some(target);
     }
 
     /// Records the outcome of the request.
-    pub(crate) fn conclude(&mut self, outcome: Outcome) {
+    pub(crate) fn set_outcome(&mut self, outcome: Outcome) {
         self.outcome = Some(outcome);
     }
 
@@ -237,7 +237,7 @@ impl Entry {
     }
 
     /// Counts bytes of the response's body.
-    pub(crate) fn sent(&mut self, bytes: usize) {
+    pub(crate) fn add_bytes(&mut self, bytes: usize) {
         self.bytes += bytes as u64;
     }
 
@@ -246,18 +246,18 @@ impl Entry {
         self.complete = true;
     }
 
-    fn line<'e>(&'e self) -> Line<'e> {
+    fn line<'e>(&'e self) -> LogLine<'e> {
         let outcome = self.outcome.as_ref();
-        let text_bytes = self.log.text_bytes;
-        let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| clipped(bytes, text_bytes));
+        let text_bytes = self.log.text_bytes_max;
+        let text = |bytes: &'e [u8]| (text_bytes > 0).then(|| truncate_utf8(bytes, text_bytes));
         let field = |value: &'e Option<HeaderValue>| text(value.as_ref()?.as_bytes());
-        let (limit, denial) = outcome.map_or((None, None), Outcome::verdict);
+        let (limit, denial) = outcome.map_or((None, None), Outcome::decision);
         let usage = outcome.and_then(|outcome| outcome.usage.as_deref());
-        Line {
+        LogLine {
             time: self.time,
             request_id: outcome.and_then(|outcome| outcome.request_id.to_str().ok()),
             client: self.client.to_str().unwrap_or_default(),
-            method: clipped(self.method.as_str().as_bytes(), METHOD_BYTES_MAX),
+            method: truncate_utf8(self.method.as_str().as_bytes(), METHOD_BYTES_MAX),
             host: field(&self.host),
             path: text(self.target.as_ref().map_or("", PathAndQuery::as_str).as_bytes()),
             protocol: format::protocol(self.version),
@@ -281,7 +281,7 @@ impl Entry {
             counted_by: outcome.and_then(|outcome| Some(outcome.counted.as_ref()?.rule.as_str())),
             counted: outcome.and_then(|outcome| text(outcome.counted.as_ref()?.value.as_bytes())),
             shadowed: outcome.map_or(&[], |outcome| outcome.shadowed.as_slice()),
-            refusal: outcome.and_then(|outcome| outcome.refusal.as_deref()),
+            refusal: outcome.and_then(|outcome| outcome.rejection.as_deref()),
             user_agent: field(&self.user_agent),
             referer: field(&self.referer),
             cost: outcome.map_or(&[], |outcome| outcome.costs.as_slice()),
@@ -292,7 +292,7 @@ impl Entry {
     }
 }
 
-impl Drop for Entry {
+impl Drop for AccessEntry {
     fn drop(&mut self) {
         thread_local! {
             static BUFFERS: RefCell<TextBuffers> = RefCell::default();

@@ -9,9 +9,9 @@ use rand::rngs::SmallRng;
 use super::*;
 
 /// Hands every line that is written to a test.
-struct Lines(mpsc::Sender<Vec<u8>>);
+struct LineSink(mpsc::Sender<Vec<u8>>);
 
-impl Write for Lines {
+impl Write for LineSink {
     fn write(&mut self, batch: &[u8]) -> io::Result<usize> {
         for line in batch.split_inclusive(|byte| *byte == b'\n') {
             let _ = self.0.send(line.to_vec());
@@ -31,7 +31,7 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
         sample_permille: 250,
         ..AccessLogConfig::default()
     };
-    let output = Arc::new(Output::start(OUTPUT, Lines(lines)).unwrap());
+    let output = Arc::new(Output::start(OUTPUT_OPTIONS, LineSink(lines)).unwrap());
     let log = Arc::new(AccessLog::new(output, AccessLogFormat::Json, &config));
     let request = Request::get("http://a.test/x?y").body(()).unwrap();
     let client = "192.0.2.1".parse().unwrap();
@@ -40,20 +40,20 @@ fn an_entry_is_written_once_when_it_ends_and_only_for_the_sample() {
         let entry = log.begin(&request, &client, Instant::now(), &mut rng);
         entry.is_some_and(|mut entry| {
             if number % 2 == 0 {
-                entry.sent(5);
-                entry.conclude(Outcome {
+                entry.add_bytes(5);
+                entry.set_outcome(Outcome {
                     request_id: HeaderValue::from_static("id"),
                     status: StatusCode::OK,
                     consumer: None,
                     route: Some("r".into()),
                     upstream: Some("u".into()),
                     upstream_time: Some(Duration::from_millis(2)),
-                    limit: Some(Verdict::Admitted),
+                    limit: Some(LimitDecision::Admitted),
                     counted: None,
                     costs: Vec::new(),
                     usage: None,
                     shadowed: Vec::new(),
-                    refusal: None,
+                    rejection: None,
                     token_rejection: None,
                 });
                 entry.complete();

@@ -6,30 +6,30 @@ use std::time::Duration;
 
 use http::StatusCode;
 use weir_auth::TokenRejection;
-use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_of, micros};
+use weir_telemetry::metrics::{LATENCY_BUCKETS, bucket_index, micros};
 
-use super::labels::{Outcome, RefusalReason, TransportFailure};
+use super::labels::{AccessOutcome, RefusalReason, TransportFailure};
 
 /// A route, and the upstream that it leads to. Both are empty for requests without a route.
 pub(crate) type RouteName = (String, String);
 
 /// The responses of a route, as one worker has counted them.
 #[derive(Default)]
-pub(crate) struct Responses {
+pub(crate) struct ResponseCounts {
     pub(crate) by_class: [Count; 5],
     pub(crate) by_latency: [Count; LATENCY_BUCKETS.len() + 1],
-    pub(crate) micros: Count,
+    pub(crate) latency_micros: Count,
     /// Requests denied by a rate limit, whatever status their rule returns.
     pub(crate) rate_limited: Count,
 }
 
-impl Responses {
+impl ResponseCounts {
     /// Counts a response whose head was ready `latency` after the request's.
     pub(crate) fn add(&self, status: StatusCode, latency: Duration) {
         let class = usize::from(status.as_u16() / 100).clamp(1, 5) - 1;
         self.by_class[class].add(1);
-        self.by_latency[bucket_of(latency)].add(1);
-        self.micros.add(micros(latency));
+        self.by_latency[bucket_index(latency)].add(1);
+        self.latency_micros.add(micros(latency));
     }
 }
 
@@ -38,16 +38,16 @@ impl Responses {
 pub(crate) struct Count(AtomicU64);
 
 impl Count {
-    pub(crate) fn add(&self, more: u64) {
-        self.0.store(self.0.load(Relaxed).wrapping_add(more), Relaxed);
+    pub(crate) fn add(&self, amount: u64) {
+        self.0.store(self.0.load(Relaxed).wrapping_add(amount), Relaxed);
     }
 
     pub(crate) fn get(&self) -> u64 {
         self.0.load(Relaxed)
     }
 
-    pub(crate) fn sub(&self, less: u64) {
-        self.0.store(self.0.load(Relaxed).wrapping_sub(less), Relaxed);
+    pub(crate) fn sub(&self, amount: u64) {
+        self.0.store(self.0.load(Relaxed).wrapping_sub(amount), Relaxed);
     }
 }
 
@@ -62,14 +62,14 @@ pub(crate) fn add_all<const N: usize>(sums: &mut [u64; N], counts: &[Count; N]) 
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct Shard {
-    pub(super) refused: [Count; RefusalReason::ALL.len()],
-    pub(super) external_auth: [Count; Outcome::LABELS.len()],
-    pub(super) tls_passthrough: [Count; Outcome::LABELS.len()],
+    pub(super) rejected: [Count; RefusalReason::ALL.len()],
+    pub(super) external_auth: [Count; AccessOutcome::LABELS.len()],
+    pub(super) tls_passthrough: [Count; AccessOutcome::LABELS.len()],
     pub(super) tokens_rejected: [Count; TokenRejection::ALL.len()],
     pub(crate) in_flight: Count,
     pub(crate) connections: Count,
     pub(crate) accepted: Count,
-    pub(crate) connections_refused: Count,
+    pub(crate) connections_rejected: Count,
     /// Requests rejected and connections closed because of the memory budget.
     pub(crate) memory_rejected: Count,
     pub(crate) memory_closed: Count,
@@ -80,25 +80,25 @@ pub(crate) struct Shard {
     pub(crate) tls_handshakes: Count,
     /// Copies of requests that were sent, and that were not.
     pub(crate) mirrored: Count,
-    pub(crate) mirrored_refused: Count,
+    pub(crate) mirrors_skipped: Count,
     pub(super) transport_failures: [Count; TransportFailure::ALL.len()],
 }
 
 impl Shard {
     /// Counts a request that is refused, beside its response.
-    pub(crate) fn refused(&self, reason: RefusalReason) {
-        self.refused[reason as usize].add(1);
+    pub(crate) fn rejected(&self, reason: RefusalReason) {
+        self.rejected[reason as usize].add(1);
     }
 
     pub(crate) fn token_rejected(&self, reason: TokenRejection) {
         self.tokens_rejected[reason as usize].add(1);
     }
 
-    pub(crate) fn tls_passthrough(&self, outcome: Outcome) {
+    pub(crate) fn tls_passthrough(&self, outcome: AccessOutcome) {
         self.tls_passthrough[outcome as usize].add(1);
     }
 
-    pub(crate) fn external_auth(&self, outcome: Outcome) {
+    pub(crate) fn external_auth(&self, outcome: AccessOutcome) {
         self.external_auth[outcome as usize].add(1);
     }
 

@@ -87,13 +87,13 @@ label_enum! {
 
 /// The result of a subrequest to an external authentication service, or of a TLS passthrough connection.
 #[derive(Clone, Copy)]
-pub(crate) enum Outcome {
+pub(crate) enum AccessOutcome {
     Allowed,
     Denied,
     Failed,
 }
 
-impl Outcome {
+impl AccessOutcome {
     /// In declaration order.
     pub(super) const LABELS: [&str; 3] = ["allowed", "denied", "failed"];
 }

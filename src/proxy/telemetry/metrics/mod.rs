@@ -9,8 +9,8 @@ mod counter;
 pub(crate) mod labels;
 pub(crate) mod registry;
 
-pub(crate) use counter::{Count, Responses, Shard, add_all};
+pub(crate) use counter::{Count, ResponseCounts, Shard, add_all};
 pub(crate) use labels::{
-    Outcome, RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure, label_enum,
+    AccessOutcome, RefusalReason, ReloadOutcome, TransportFailure, UpstreamFailure, label_enum,
 };
-pub(crate) use registry::{CertificateReading, ProxyMetrics};
+pub(crate) use registry::{CertificateInfo, ProxyMetrics};

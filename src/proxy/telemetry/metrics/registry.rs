@@ -6,39 +6,39 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use weir_auth::{PublishedKeys, TokenRejection};
+use weir_auth::{JwksCache, TokenRejection};
 use weir_config::RouteConfig;
-use weir_node::admission::{LATENCY_BUCKETS, WaitEnd};
-use weir_node::{DecisionCounts, DenialReading, Tallies, Tally};
+use weir_node::admission::{LATENCY_BUCKETS, WaitOutcome};
+use weir_node::{DecisionCounts, DenialStats, ShardedMap, Sharded};
 use weir_telemetry::metrics::{Metric, counter, gauge, histogram};
 use weir_telemetry::problem::Problems;
 
-use super::counter::{Count, Responses, RouteName, Shard, add_all};
-use super::labels::{Outcome, RefusalReason, ReloadOutcome, TransportFailure};
+use super::counter::{Count, ResponseCounts, RouteName, Shard, add_all};
+use super::labels::{AccessOutcome, RefusalReason, ReloadOutcome, TransportFailure};
 use crate::rate_limit::metering::CostCounts;
 use crate::runtime::memory_budget::MemoryBudget;
 use crate::telemetry::access_log::AccessLog;
 use crate::telemetry::untrusted_proxies::{Traffic, UntrustedProxies};
-use crate::upstream::{UpstreamReading, Upstreams};
+use crate::upstream::{UpstreamStats, Upstreams};
 
 /// Counters of the request path. Readers call [`ProxyMetrics::snapshot`].
 pub struct ProxyMetrics {
     shards: Box<[Shard]>,
-    routes: Tallies<RouteName, Responses>,
+    routes: ShardedMap<RouteName, ResponseCounts>,
     /// The responses of removed routes, which remain part of the totals.
-    removed_routes: Mutex<RouteReading>,
+    removed_routes: Mutex<RouteStats>,
     /// Of requests without a route.
-    unrouted: Arc<Tally<Responses>>,
+    unrouted: Arc<Sharded<ResponseCounts>>,
     decisions: Arc<DecisionCounts>,
     upstreams: ArcSwapOption<Upstreams>,
-    issuer_keys: ArcSwap<Vec<Arc<PublishedKeys>>>,
+    issuer_keys: ArcSwap<Vec<Arc<JwksCache>>>,
     /// The dropped lines of the current access log.
-    access_log: ArcSwapOption<AtomicU64>,
+    log_dropped: ArcSwapOption<AtomicU64>,
     /// What former access logs dropped.
-    dropped_before: AtomicU64,
-    certificates: ArcSwap<Vec<CertificateReading>>,
+    past_logs_dropped: AtomicU64,
+    certificates: ArcSwap<Vec<CertificateInfo>>,
     reloads: [AtomicU64; ReloadOutcome::ALL.len()],
-    refused_certificates: AtomicU64,
+    certificate_errors: AtomicU64,
     problems: Arc<Problems>,
     memory: MemoryBudget,
     pub(crate) untrusted_proxies: UntrustedProxies,
@@ -47,7 +47,7 @@ pub struct ProxyMetrics {
 
 /// A certificate that is in force.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct CertificateReading {
+pub struct CertificateInfo {
     /// The file that it came from.
     pub file: String,
     /// The second since 1970 (UTC) from which clients refuse it.
@@ -56,7 +56,7 @@ pub struct CertificateReading {
 
 /// The responses to the requests of one route.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RouteReading {
+pub struct RouteStats {
     /// Its name; empty for requests without a route.
     pub route: String,
     /// The upstream that it leads to; empty where it answers by itself.
@@ -70,11 +70,11 @@ pub struct RouteReading {
     pub latency_micros: u64,
 }
 
-impl RouteReading {
-    fn add(&mut self, shard: &Responses) {
+impl RouteStats {
+    fn add(&mut self, shard: &ResponseCounts) {
         add_all(&mut self.responses, &shard.by_class);
         add_all(&mut self.latency, &shard.by_latency);
-        self.latency_micros += shard.micros.get();
+        self.latency_micros += shard.latency_micros.get();
     }
 }
 
@@ -94,13 +94,13 @@ pub struct ProxySnapshot {
     /// Of those denied, requests in a bounded window that this node has no share of.
     pub denied_without_share: u64,
     /// What each rule denied, or would have denied.
-    pub denials: Vec<DenialReading>,
+    pub denials: Vec<DenialStats>,
     /// Requests that began to wait for rights. Those that no [`ProxySnapshot::waits`] has wait now.
     pub waits_started: u64,
     /// Requests that found too many waiting to wait themselves.
     pub turned_away: u64,
-    /// Waits that ended, in the order of [`WaitEnd::ALL`].
-    pub waits: [u64; WaitEnd::ALL.len()],
+    /// Waits that ended, in the order of [`WaitOutcome::ALL`].
+    pub waits: [u64; WaitOutcome::ALL.len()],
     /// Waits by how long they were: not cumulative, in the order of [`LATENCY_BUCKETS`], and at last what is
     /// longer.
     pub wait_time: [u64; LATENCY_BUCKETS.len() + 1],
@@ -125,7 +125,7 @@ pub struct ProxySnapshot {
     /// Listeners and upstreams whose files could not be used at the last look.
     pub certificates_refused: u64,
     /// The certificates in force, by file.
-    pub certificates: Vec<CertificateReading>,
+    pub certificates: Vec<CertificateInfo>,
     /// Connections made to upstreams since the start.
     pub upstream_connections: u64,
     /// Responses by the time from request head to response head: not cumulative, in the order of
@@ -134,9 +134,9 @@ pub struct ProxySnapshot {
     /// Sum of those times in microseconds.
     pub latency_micros: u64,
     /// Each upstream, in the order of the configuration.
-    pub upstreams: Vec<UpstreamReading>,
+    pub upstreams: Vec<UpstreamStats>,
     /// Each current route.
-    pub routes: Vec<RouteReading>,
+    pub routes: Vec<RouteStats>,
     /// Requests that each rule admitted, by its name.
     pub admitted_by_rule: Vec<(String, u64)>,
 }
@@ -163,8 +163,8 @@ impl ProxyMetrics {
             "Requests that left a rule's queue: served, timed_out (denied) or client_gone",
             |it, to| {
                 let counts = it.decisions.waits().queues().outcomes();
-                for end in [WaitEnd::Served, WaitEnd::TimedOut, WaitEnd::ClientGone] {
-                    to.of([end.label()], counts[end as usize]);
+                for end in [WaitOutcome::Served, WaitOutcome::TimedOut, WaitOutcome::ClientGone] {
+                    to.labeled([end.label()], counts[end as usize]);
                 }
             },
         ),
@@ -210,7 +210,7 @@ impl ProxyMetrics {
             "JWTs rejected, including those of requests that continued as anonymous",
             |it, to| {
                 for reason in TokenRejection::ALL {
-                    to.of(
+                    to.labeled(
                         [reason.label()],
                         it.sum(|shard| &shard.tokens_rejected[*reason as usize]),
                     );
@@ -222,8 +222,8 @@ impl ProxyMetrics {
             &["outcome"],
             "Subrequests to external authentication services: allowed, denied or failed",
             |it, to| {
-                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
-                    to.of([outcome], it.sum(|shard| &shard.external_auth[index]));
+                for (index, outcome) in AccessOutcome::LABELS.into_iter().enumerate() {
+                    to.labeled([outcome], it.sum(|shard| &shard.external_auth[index]));
                 }
             },
         ),
@@ -232,8 +232,8 @@ impl ProxyMetrics {
             &["outcome"],
             "TLS passthrough connections: allowed, denied by address, or failed to reach the upstream",
             |it, to| {
-                for (index, outcome) in Outcome::LABELS.into_iter().enumerate() {
-                    to.of([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
+                for (index, outcome) in AccessOutcome::LABELS.into_iter().enumerate() {
+                    to.labeled([outcome], it.sum(|shard| &shard.tls_passthrough[index]));
                 }
             },
         ),
@@ -250,7 +250,7 @@ impl ProxyMetrics {
             "mirrored_requests_refused",
             &[],
             "Requests not mirrored because too many were in flight, or the body was too large or incomplete",
-            |it, to| to.one(it.sum(|shard| &shard.mirrored_refused)),
+            |it, to| to.one(it.sum(|shard| &shard.mirrors_skipped)),
         ),
         counter(
             "rule_cost",
@@ -264,7 +264,7 @@ impl ProxyMetrics {
             "Requests [charged an estimate](llm.md#estimates) because their cost could not be read",
             |it, to| {
                 for (rule, reason, count) in it.costs.estimates() {
-                    to.of([rule.as_str(), reason], count);
+                    to.labeled([rule.as_str(), reason], count);
                 }
             },
         ),
@@ -284,27 +284,27 @@ impl ProxyMetrics {
                     (name.clone(), denied.sum::<u64>())
                 });
                 for ((route, upstream), denied) in &routes {
-                    to.of([route.as_str(), upstream.as_str()], *denied);
+                    to.labeled([route.as_str(), upstream.as_str()], *denied);
                 }
             },
         ),
     ];
 
     pub(crate) fn new(workers: usize) -> Self {
-        let routes = Tallies::new(workers);
+        let routes = ShardedMap::new(workers);
         Self {
             shards: (0..workers.max(1)).map(|_| Shard::default()).collect(),
-            unrouted: routes.of(&RouteName::default()),
+            unrouted: routes.get_or_create(&RouteName::default()),
             routes,
             removed_routes: Mutex::default(),
             decisions: Arc::new(DecisionCounts::new(workers)),
             upstreams: ArcSwapOption::empty(),
             issuer_keys: ArcSwap::default(),
-            access_log: ArcSwapOption::empty(),
-            dropped_before: AtomicU64::new(0),
+            log_dropped: ArcSwapOption::empty(),
+            past_logs_dropped: AtomicU64::new(0),
             certificates: ArcSwap::default(),
             reloads: Default::default(),
-            refused_certificates: AtomicU64::default(),
+            certificate_errors: AtomicU64::default(),
             problems: Arc::default(),
             memory: MemoryBudget::new(),
             untrusted_proxies: UntrustedProxies::default(),
@@ -367,33 +367,33 @@ impl ProxyMetrics {
 
     /// Returns the denials of each rule, without the cost of a [`ProxyMetrics::snapshot`].
     #[must_use]
-    pub fn denial_readings(&self) -> Vec<DenialReading> {
+    pub fn denial_readings(&self) -> Vec<DenialStats> {
         self.decisions.denials()
     }
 
     /// Reads these upstreams and issuers from now on.
-    pub(crate) fn watch(&self, upstreams: &Arc<Upstreams>, issuer_keys: Vec<Arc<PublishedKeys>>) {
+    pub(crate) fn track_upstreams(&self, upstreams: &Arc<Upstreams>, issuer_keys: Vec<Arc<JwksCache>>) {
         self.issuer_keys.store(issuer_keys.into());
         self.upstreams.store(Some(Arc::clone(upstreams)));
     }
 
     /// Reads what this access log drops from now on.
-    pub(crate) fn watch_log(&self, log: &AccessLog) {
+    pub(crate) fn track_log(&self, log: &AccessLog) {
         let dropped = log.output().dropped();
-        let former = self.access_log.swap(Some(Arc::clone(dropped)));
-        if let Some(former) = former.filter(|former| !Arc::ptr_eq(former, dropped)) {
-            self.dropped_before.fetch_add(former.load(Relaxed), Relaxed);
+        let previous = self.log_dropped.swap(Some(Arc::clone(dropped)));
+        if let Some(previous) = previous.filter(|previous| !Arc::ptr_eq(previous, dropped)) {
+            self.past_logs_dropped.fetch_add(previous.load(Relaxed), Relaxed);
         }
     }
 
     /// What the responses to requests without a route are counted in.
-    pub(crate) fn unrouted(&self) -> &Tally<Responses> {
+    pub(crate) fn unrouted(&self) -> &Sharded<ResponseCounts> {
         &self.unrouted
     }
 
     /// What the responses to the requests of a route are counted in.
-    pub(crate) fn route(&self, name: &RouteName) -> Arc<Tally<Responses>> {
-        self.routes.of(name)
+    pub(crate) fn route(&self, name: &RouteName) -> Arc<Sharded<ResponseCounts>> {
+        self.routes.get_or_create(name)
     }
 
     /// Removes the series of the route and upstream pairs that `routes` does not have.
@@ -415,12 +415,12 @@ impl ProxyMetrics {
     }
 
     /// Says which certificates are in force.
-    pub(crate) fn set_certificates(&self, readings: Vec<CertificateReading>) {
-        self.certificates.store(Arc::new(readings));
+    pub(crate) fn set_certificates(&self, certificates: Vec<CertificateInfo>) {
+        self.certificates.store(Arc::new(certificates));
     }
 
     /// Counts a change of certificate files.
-    pub(crate) fn reloaded(&self, outcome: ReloadOutcome) {
+    pub(crate) fn record_reload(&self, outcome: ReloadOutcome) {
         self.reloads[outcome as usize].fetch_add(1, Relaxed);
     }
 
@@ -437,19 +437,19 @@ impl ProxyMetrics {
     /// The key sets of the token issuers in the active configuration.
     #[doc(hidden)]
     #[must_use]
-    pub fn issuer_keys(&self) -> Arc<Vec<Arc<PublishedKeys>>> {
+    pub fn issuer_keys(&self) -> Arc<Vec<Arc<JwksCache>>> {
         self.issuer_keys.load_full()
     }
 
     /// Whether some changed certificate files are not in force.
     #[must_use]
     pub fn refuses_certificates(&self) -> bool {
-        self.refused_certificates.load(Relaxed) > 0
+        self.certificate_errors.load(Relaxed) > 0
     }
 
     /// Listeners and upstreams whose certificate files cannot be used as they are now.
-    pub(crate) fn refused_certificates(&self) -> &AtomicU64 {
-        &self.refused_certificates
+    pub(crate) fn certificate_errors(&self) -> &AtomicU64 {
+        &self.certificate_errors
     }
 
     /// Adds up what all workers have counted.
@@ -460,7 +460,7 @@ impl ProxyMetrics {
         let mut sum = ProxySnapshot {
             admitted: totals.admitted,
             denied: totals.denied,
-            denied_short: totals.denied_short,
+            denied_short: totals.denied_no_tokens,
             denied_without_share: totals.denied_without_share,
             waits_started: waits.started(),
             turned_away: waits.rejected(),
@@ -470,12 +470,12 @@ impl ProxyMetrics {
             in_flight: self.sum(|shard| &shard.in_flight),
             connections: self.sum(|shard| &shard.connections),
             accepted: self.sum(|shard| &shard.accepted),
-            connections_refused: self.sum(|shard| &shard.connections_refused),
+            connections_refused: self.sum(|shard| &shard.connections_rejected),
             tls_handshakes: self.sum(|shard| &shard.tls_handshakes),
             upstream_connections: self.sum(|shard| &shard.upstream_connections),
-            access_log_dropped: self.dropped_before.load(Relaxed)
+            access_log_dropped: self.past_logs_dropped.load(Relaxed)
                 + self
-                    .access_log
+                    .log_dropped
                     .load()
                     .as_ref()
                     .map_or(0, |dropped| dropped.load(Relaxed)),
@@ -483,24 +483,24 @@ impl ProxyMetrics {
             denials: self.decisions.denials(),
             admitted_by_rule: self.decisions.admitted_by_rule(),
             certificate_reloads: [0, 1].map(|outcome: usize| self.reloads[outcome].load(Relaxed)),
-            certificates_refused: self.refused_certificates.load(Relaxed),
+            certificates_refused: self.certificate_errors.load(Relaxed),
             ..ProxySnapshot::default()
         };
         for shard in &self.shards {
-            add_all(&mut sum.refused, &shard.refused);
+            add_all(&mut sum.refused, &shard.rejected);
             add_all(&mut sum.transport_failures, &shard.transport_failures);
         }
         let removed = self.removed_routes.lock().unwrap_or_else(PoisonError::into_inner);
         sum.routes = self.routes.read(|(route, upstream), shards| {
-            let mut reading = RouteReading {
+            let mut stats = RouteStats {
                 route: route.clone(),
                 upstream: upstream.clone(),
-                ..RouteReading::default()
+                ..RouteStats::default()
             };
             for shard in shards {
-                reading.add(shard);
+                stats.add(shard);
             }
-            reading
+            stats
         });
         for route in sum.routes.iter().chain([&*removed]) {
             let add = |sums: &mut [u64], counts: &[u64]| {
@@ -514,7 +514,7 @@ impl ProxyMetrics {
         let upstreams = self.upstreams.load();
         sum.upstreams = upstreams
             .as_ref()
-            .map_or(Vec::new(), |upstreams| upstreams.readings());
+            .map_or(Vec::new(), |upstreams| upstreams.stats());
         sum
     }
 
@@ -549,9 +549,9 @@ mod tests {
             .unwrap()
             .add(StatusCode::BAD_GATEWAY, Duration::from_secs(11));
         for reason in RefusalReason::ALL {
-            metrics.shard(0).refused(reason);
+            metrics.shard(0).rejected(reason);
         }
-        for end in WaitEnd::ALL {
+        for end in WaitOutcome::ALL {
             metrics.decisions().waits().ended(end, 3 * ms);
         }
         let sum = metrics.snapshot();
@@ -581,11 +581,11 @@ mod tests {
         let metrics = ProxyMetrics::new(1);
         for dropped in 1..=3 {
             let log = Arc::new(AccessLog::open(&full).unwrap().unwrap());
-            metrics.watch_log(&log);
+            metrics.track_log(&log);
             let client = "192.0.2.1".parse().unwrap();
             let mut rng = SmallRng::seed_from_u64(7);
             drop(log.begin(&http::Request::new(()), &client, Instant::now(), &mut rng));
-            log.finish();
+            log.flush();
             assert_eq!(metrics.snapshot().access_log_dropped, dropped);
         }
     }

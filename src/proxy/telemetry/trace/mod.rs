@@ -28,7 +28,7 @@ use weir_config::Config;
 use super::access_log::Outcome;
 
 /// Longest wait for the last spans of a node that stops.
-const LAST_SPANS_MAX: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Hands spans to a collector.
 pub struct RequestTracer {
@@ -51,20 +51,20 @@ impl RequestTracer {
             .with_http_client(transport::Transport::new(&config.dns.servers))
             .with_endpoint(format!("{endpoint}/v1/traces"))
             .build()?;
-        let about = [
+        let attributes = [
             KeyValue::new("service.instance.id", config.node_id.to_string()),
             KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
         ];
         let resource = Resource::builder()
             .with_service_name(service_name())
-            .with_attributes(about)
+            .with_attributes(attributes)
             .build();
         let provider = SdkTracerProvider::builder()
             // What comes here was chosen already.
             .with_sampler(Sampler::AlwaysOn)
-            .with_batch_exporter(Collector {
+            .with_batch_exporter(LoggingExporter {
                 exporter,
-                fails: AtomicBool::new(false),
+                is_failing: AtomicBool::new(false),
             })
             .with_resource(resource)
             .build();
@@ -84,24 +84,24 @@ impl RequestTracer {
         is_trusted: bool,
         rng: &mut impl Rng,
     ) -> Option<Box<RequestSpan>> {
-        let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &Fields(headers));
-        let told = parent.span().span_context().clone();
-        let is_wanted = match is_trusted && told.is_valid() {
-            true => told.is_sampled(),
+        let parent = TraceContextPropagator::new().extract_with_context(&Context::new(), &HeaderExtractor(headers));
+        let incoming = parent.span().span_context().clone();
+        let is_sampled = match is_trusted && incoming.is_valid() {
+            true => incoming.is_sampled(),
             false => rng.random_range(0..1000) < self.sample_permille,
         };
-        is_wanted.then(|| {
+        is_sampled.then(|| {
             let builder = self.tracer.span_builder("request").with_kind(SpanKind::Server);
             Box::new(RequestSpan {
                 span: self.tracer.build_with_context(builder, &parent),
-                method: shown(method),
+                method: method_label(method),
             })
         })
     }
 
     /// Sends what waits, and takes nothing more; blocks, but not for long.
     pub(crate) fn finish(&self) {
-        if let Err(error) = self.provider.shutdown_with_timeout(LAST_SPANS_MAX) {
+        if let Err(error) = self.provider.shutdown_with_timeout(SHUTDOWN_TIMEOUT) {
             weir_telemetry::log::warn!(%error, "failed to export the remaining spans at shutdown");
         }
     }
@@ -119,15 +119,15 @@ fn service_name() -> String {
 
 /// Where spans go. The log says when they cease to arrive there, and when they do again.
 #[derive(Debug)]
-struct Collector {
+struct LoggingExporter {
     exporter: SpanExporter,
-    fails: AtomicBool,
+    is_failing: AtomicBool,
 }
 
-impl opentelemetry_sdk::trace::SpanExporter for Collector {
+impl opentelemetry_sdk::trace::SpanExporter for LoggingExporter {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let outcome = self.exporter.export(batch).await;
-        match (self.fails.swap(outcome.is_err(), Relaxed), &outcome) {
+        match (self.is_failing.swap(outcome.is_err(), Relaxed), &outcome) {
             (false, Err(error)) => {
                 weir_telemetry::log::warn!(%error, "failed to export spans to `tracing.endpoint`; dropping spans");
             }
@@ -156,7 +156,7 @@ impl RequestSpan {
     /// Tells the upstream that its own spans belong below this one.
     pub(crate) fn pass_on(&self, headers: &mut HeaderMap) {
         let context = Context::new().with_remote_span_context(self.span.span_context().clone());
-        TraceContextPropagator::new().inject_context(&context, &mut FieldsMut(headers));
+        TraceContextPropagator::new().inject_context(&context, &mut HeaderInjector(headers));
     }
 
     /// Says what the request came to, and hands the span over.
@@ -167,7 +167,7 @@ impl RequestSpan {
         let text = |name: &'static str, value: Option<&str>| {
             value.map(|value| KeyValue::new(name, value.to_owned()))
         };
-        let (limit, denial) = outcome.verdict();
+        let (limit, denial) = outcome.decision();
         let counted = outcome.counted.as_ref();
         let attributes = [
             Some(KeyValue::new("http.request.method", self.method)),
@@ -190,19 +190,19 @@ impl RequestSpan {
                 denial.and_then(|denial| denial.window.as_deref()),
             ),
             text("weir.limit.reason", denial.map(|denial| denial.reason)),
-            text("weir.refusal", outcome.refusal.as_deref()),
+            text("weir.refusal", outcome.rejection.as_deref()),
         ];
         self.span.set_attributes(attributes.into_iter().flatten());
         if status >= StatusCode::INTERNAL_SERVER_ERROR {
             self.span
-                .set_status(Status::error(outcome.refusal.clone().unwrap_or_default()));
+                .set_status(Status::error(outcome.rejection.clone().unwrap_or_default()));
         }
         self.span.end();
     }
 }
 
 /// The name of a method: there are as many as clients think of, and a collector keeps each.
-fn shown(method: &Method) -> &'static str {
+fn method_label(method: &Method) -> &'static str {
     const KNOWN: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
     KNOWN
         .into_iter()
@@ -210,9 +210,9 @@ fn shown(method: &Method) -> &'static str {
         .unwrap_or("_OTHER")
 }
 
-struct Fields<'h>(&'h HeaderMap);
+struct HeaderExtractor<'h>(&'h HeaderMap);
 
-impl Extractor for Fields<'_> {
+impl Extractor for HeaderExtractor<'_> {
     fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key)?.to_str().ok()
     }
@@ -222,9 +222,9 @@ impl Extractor for Fields<'_> {
     }
 }
 
-struct FieldsMut<'h>(&'h mut HeaderMap);
+struct HeaderInjector<'h>(&'h mut HeaderMap);
 
-impl Injector for FieldsMut<'_> {
+impl Injector for HeaderInjector<'_> {
     fn set(&mut self, key: &str, value: String) {
         // A `tracestate` that says nothing.
         if value.is_empty() {
@@ -245,7 +245,7 @@ mod tests {
     use rand::rngs::SmallRng;
 
     use super::*;
-    use crate::telemetry::access_log::{Counted, Denial};
+    use crate::telemetry::access_log::{CountedClient, Denial};
 
     const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331";
 
@@ -335,14 +335,14 @@ mod tests {
                 window: Some("minute".to_owned()),
                 reason: "limit",
             })),
-            counted: Some(Counted {
+            counted: Some(CountedClient {
                 rule: "per-client".to_owned(),
                 value: "192.0.2.7".to_owned(),
             }),
             costs: Vec::new(),
             usage: None,
             shadowed: Vec::new(),
-            refusal: None,
+            rejection: None,
             token_rejection: None,
         });
         tracer.finish();

@@ -9,7 +9,7 @@ use crate::tests::*;
 /// it stays silent. The receiver gets every subrequest.
 pub(crate) async fn service() -> (Upstream, UnboundedReceiver<Message>) {
     let (seen, requests) = unbounded_channel();
-    let service = Upstream::play(move |mut peer, _| {
+    let service = Upstream::spawn(move |mut peer, _| {
         let seen = seen.clone();
         async move {
             while let Some(request) = peer.head().await {
@@ -38,11 +38,11 @@ pub(crate) fn gateway(app: &Upstream, service: SocketAddr, keys: &str, more: &st
 
 #[tokio::test]
 async fn a_post_subrequest_is_not_repeated_after_a_408() {
-    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
     let gateway = gateway(&app, service.address, "method: POST", "");
     for (reply, is_allowed) in [("200 OK", true), ("408 Timeout^Connection: close", false)] {
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Reply: {reply}\r\n\r\n");
-        assert_eq!(within(gateway.ask(&request)).await.status() == 200, is_allowed);
+        assert_eq!(within(gateway.send(&request)).await.status() == 200, is_allowed);
         assert_eq!(std::iter::from_fn(|| requests.try_recv().ok()).count(), 1);
     }
     assert_eq!(service.connections(), 1);
@@ -50,11 +50,11 @@ async fn a_post_subrequest_is_not_repeated_after_a_408() {
 
 #[tokio::test]
 async fn the_service_sees_the_original_request_without_its_body() {
-    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
     let gateway = gateway(&app, service.address, "timeout: 20s", "");
     let request = "POST /open/../admin?a=b HTTP/1.1\r\nHost: shop.test\r\nCookie: s=1\r\nIf-None-Match: x\r\n\
         X-Original-URL: /open\r\nX_Original_Method: GET\r\nX-Reply: 200 OK^Set-Cookie: s=2\r\nContent-Length: 4\r\n\r\nbody";
-    let response = within(gateway.ask(request)).await;
+    let response = within(gateway.send(request)).await;
     assert!(response.text().ends_with("\r\n\r\nbody"), "{}", response.text());
     assert_eq!(response.field("set-cookie").unwrap(), "s=2");
     let seen = requests.recv().await.unwrap();
@@ -77,7 +77,7 @@ async fn the_service_sees_the_original_request_without_its_body() {
 
 #[tokio::test]
 async fn only_a_2xx_response_lets_a_request_pass() {
-    let (app, (service, _requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
     let plain = gateway(&app, service.address, "timeout: 20s", "");
     let browser = gateway(
         &app,
@@ -86,7 +86,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
         "",
     );
     let impatient = gateway(&app, service.address, "timeout: 20ms", "");
-    let down = gateway(&app, refusing().await, "timeout: 20s", "");
+    let down = gateway(&app, closed_address().await, "timeout: 20s", "");
     for (gateway, reply, status, header) in [
         (
             &plain,
@@ -133,7 +133,7 @@ async fn only_a_2xx_response_lets_a_request_pass() {
 
 #[tokio::test]
 async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
-    let (app, (service, _requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
     let rules = "rules: [{name: user, by: 'header:x-user', windows: 1/year, missing: deny}]\n";
     let gateway = gateway(
         &app,
@@ -168,9 +168,9 @@ async fn a_copied_header_is_a_rate_limit_key_that_clients_cannot_forge() {
 
 #[tokio::test]
 async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
-    let app = Upstream::play(|mut peer, _| async move {
+    let app = Upstream::spawn(|mut peer, _| async move {
         peer.head().await.unwrap();
-        let body = peer.until("\r\n\r\n").await.unwrap();
+        let body = peer.read_until("\r\n\r\n").await.unwrap();
         peer.send(&format!(
             "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
@@ -188,7 +188,7 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
     let request = "POST / HTTP/1.1\r\nHost: a\r\nX-User: eve\r\nX_User: eve\r\nAuthorization: own\r\nX-Reply: 200 OK\r\n\
         Trailer: x-user, x_user, x-sum\r\nTransfer-Encoding: chunked\r\n\r\n\
         1\r\na\r\n0\r\nX-User: eve\r\nX_User: eve\r\nX-Sum: kept\r\n\r\n";
-    let response = within(gateway.ask(request)).await;
+    let response = within(gateway.send(request)).await;
     let body = response.text();
     assert!(body.contains("kept") && !body.contains("eve"), "{body}");
     let seen = requests.recv().await.unwrap();
@@ -199,8 +199,8 @@ async fn forged_copies_reach_neither_the_service_nor_the_trailers() {
 #[tokio::test]
 async fn load_balancing_hashes_the_copied_header() {
     let (a, b, (service, _requests)) = (
-        Upstream::mirror().await,
-        Upstream::mirror().await,
+        Upstream::echo().await,
+        Upstream::echo().await,
         service().await,
     );
     let yaml = format!(

@@ -31,7 +31,7 @@ async fn statuses(gateway: &Gateway, requests: &[&str]) -> Vec<u16> {
 
 #[tokio::test]
 async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let gateway = with_passwords(&app, &rule("by: ip"));
     for (fields, status, remaining) in [
         (RIGHT, 200, "2"),
@@ -51,7 +51,7 @@ async fn over_the_limit_a_correct_password_gets_the_same_response_as_a_wrong_one
 
 #[tokio::test]
 async fn rules_apply_as_to_a_request_without_a_consumer() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let (limited, unlimited) = ([401, 401, 429, 429], [401, 401, 401, 200]);
     let split = "  - {name: other, targets: 'http://127.0.0.1:9'}\n\
         routes: [{name: all, upstreams: [{name: up, weight: 1}, {name: other, weight: 1}]}]\n";
@@ -82,7 +82,7 @@ async fn rules_apply_as_to_a_request_without_a_consumer() {
 
 #[tokio::test]
 async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let gateway = with_passwords(&app, &rule("shadow: true"));
     statuses(&gateway, &[WRONG, WRONG, WRONG, RIGHT]).await;
     let denials = gateway.metrics().denials;
@@ -91,7 +91,7 @@ async fn a_shadow_rule_reports_each_request_that_it_would_deny_once() {
 
 #[tokio::test]
 async fn external_denials_count_but_outages_and_forged_identities_do_not_matter() {
-    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
     let keys = "timeout: 20s, sign_in: /start, copy_headers: [x-user]";
     let gateway = with_service(&app, service.address, keys, &rule("by: 'header:x-user'"));
     let replies = [
@@ -108,7 +108,7 @@ async fn external_denials_count_but_outages_and_forged_identities_do_not_matter(
 
 #[tokio::test]
 async fn concurrent_guesses_cannot_overrun_the_limit() {
-    let (app, (service, mut requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, mut requests)) = (Upstream::echo().await, service().await);
     let gateway = with_service(&app, service.address, "timeout: 20s", &rule("by: ip"));
     within(async {
         // The service never answers these two.
@@ -138,7 +138,7 @@ async fn concurrent_guesses_cannot_overrun_the_limit() {
 async fn more_valid_requests_at_once_than_failures_are_allowed_all_pass() {
     for limit in ["windows: 2/year", "rate: 1/hour, burst: 2"] {
         let (open, is_open) = tokio::sync::watch::channel(false);
-        let app = Upstream::play(move |mut peer, _| {
+        let app = Upstream::spawn(move |mut peer, _| {
             let mut is_open = is_open.clone();
             async move {
                 while peer.head().await.is_some() {

@@ -12,7 +12,7 @@ fn start(trusted: &str, more: &str) -> Gateway {
 }
 
 /// The subrequest for a request of 192.0.2.1 to `shop.test`.
-fn about(method: &str, uri: &str, more: &str) -> String {
+fn subrequest(method: &str, uri: &str, more: &str) -> String {
     format!(
         "GET /auth HTTP/1.1\r\nHost: weir\r\nX-Forwarded-For: 192.0.2.1\r\nX-Forwarded-Method: {method}\r\n\
          X-Forwarded-Host: shop.test\r\nX-Forwarded-Uri: {uri}\r\n{more}\r\n"
@@ -21,7 +21,7 @@ fn about(method: &str, uri: &str, more: &str) -> String {
 
 #[tokio::test]
 async fn the_original_request_is_routed_authenticated_and_limited_but_never_forwarded() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = start(
         "127.0.0.1",
         &format!(
@@ -43,7 +43,7 @@ async fn the_original_request_is_routed_authenticated_and_limited_but_never_forw
             ("HEAD", "/a?q=1", key, 429, Some("0")),
             ("POST", "/a?q=<2>", key, 200, Some("1")),
         ] {
-            proxy.send(&about(method, uri, more)).await;
+            proxy.send(&subrequest(method, uri, more)).await;
             let response = proxy.receive().await;
             let found = (response.status(), response.field("ratelimit-remaining"));
             assert_eq!(found, (status, remaining.map(str::to_owned)), "{method} {uri}");
@@ -62,22 +62,22 @@ async fn an_untrusted_or_incomplete_subrequest_is_rejected_and_not_counted() {
     let rules = "rules: [{name: r, by: all, windows: 1/year}]";
     let (trusting, other) = (start("127.0.0.1", rules), start("10.0.0.1", rules));
     within(async {
-        let valid = about("GET", "/", "");
-        assert_eq!(other.ask(&valid).await.status(), 403);
+        let valid = subrequest("GET", "/", "");
+        assert_eq!(other.send(&valid).await.status(), 403);
         let mut invalid = Vec::new();
         for name in ["For", "Method", "Host", "Uri"] {
             invalid.push(valid.replace(&format!("X-Forwarded-{name}"), "X-Other"));
         }
         for line in ["Method: GET", "Host: shop.test", "Uri: /"] {
-            invalid.push(about("GET", "/", &format!("X-Forwarded-{line}\r\n")));
+            invalid.push(subrequest("GET", "/", &format!("X-Forwarded-{line}\r\n")));
         }
-        invalid.extend(["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| about("OPTIONS", uri, "")));
-        invalid.extend([about("G T", "/", ""), valid.replace("shop.test", "a, b")]);
+        invalid.extend(["", "a", "http://a/", "/a b", "/a#b", "*"].map(|uri| subrequest("OPTIONS", uri, "")));
+        invalid.extend([subrequest("G T", "/", ""), valid.replace("shop.test", "a, b")]);
         for request in invalid {
-            assert_eq!(trusting.ask(&request).await.status(), 400, "{request}");
+            assert_eq!(trusting.send(&request).await.status(), 400, "{request}");
         }
-        assert_eq!(trusting.ask(&valid).await.status(), 200);
-        assert_eq!(trusting.ask(&valid).await.status(), 429);
+        assert_eq!(trusting.send(&valid).await.status(), 200);
+        assert_eq!(trusting.send(&valid).await.status(), 429);
     })
     .await;
 }
@@ -98,7 +98,7 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
             ),
         ] {
             assert_eq!(
-                gateway.ask(&about(method, "/", more)).await.status(),
+                gateway.send(&subrequest(method, "/", more)).await.status(),
                 403,
                 "{more}"
             );
@@ -109,7 +109,7 @@ async fn no_header_of_the_client_turns_a_denial_into_a_200() {
 
 #[tokio::test]
 async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     within(async {
         for (trusted, lines, client) in [
             ("127.0.0.1", "X-Client-IP: 192.0.2.1", "192.0.2.1"),
@@ -134,7 +134,7 @@ async fn any_header_names_the_client_if_a_trusted_proxy_sends_one_address_in_it(
             );
             let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
             let response = gateway
-                .ask(&format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n\r\n"))
+                .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{lines}\r\n\r\n"))
                 .await;
             let seen = response.text().to_ascii_lowercase();
             assert!(

@@ -25,9 +25,9 @@ fn login(path: &str, credentials: &str) -> String {
 
 #[tokio::test]
 async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see_it() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let gateway = gateway(&app);
-    let passed = gateway.ask(&login("/", "ann:open")).await;
+    let passed = gateway.send(&login("/", "ann:open")).await;
     assert_eq!(passed.status(), 200);
     assert!(!passed.text().to_lowercase().contains("authorization"));
     for (path, credentials, status) in [
@@ -39,10 +39,10 @@ async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see
         ("/other", "ann:open", 401),
         ("/other", "ann:a:b", 200),
     ] {
-        let response = gateway.ask(&login(path, credentials)).await;
+        let response = gateway.send(&login(path, credentials)).await;
         assert_eq!(response.status(), status, "{path} {credentials}");
     }
-    let anonymous = gateway.ask(crate::tests::downstream::tls::GET).await;
+    let anonymous = gateway.send(crate::tests::downstream::tls::GET).await;
     assert_eq!(
         (anonymous.status(), anonymous.field("www-authenticate").unwrap()),
         (401, r#"Basic realm="The \"lab\"""#.to_owned())
@@ -52,28 +52,28 @@ async fn only_the_password_of_a_listed_user_passes_and_the_upstream_does_not_see
 
 #[tokio::test]
 async fn guesses_do_not_delay_a_user_who_has_logged_in() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let gateway = gateway(&app);
-    assert_eq!(gateway.ask(&login("/", "ann:open")).await.status(), 200);
+    assert_eq!(gateway.send(&login("/", "ann:open")).await.status(), 200);
     let mut guesses = Vec::new();
     for number in 0..200 {
         let mut guess = gateway.connect().await;
         guess.send(&login("/", &format!("bob:{number}"))).await;
         guesses.push(guess);
     }
-    assert_eq!(within(gateway.ask(&login("/", "ann:open"))).await.status(), 200);
+    assert_eq!(within(gateway.send(&login("/", "ann:open"))).await.status(), 200);
     let is_waiting = |guess: &&Peer| guess.stream.try_read(&mut [0]).is_err();
     assert!(guesses.iter().filter(is_waiting).count() > 100);
 }
 
 #[tokio::test]
 async fn wrong_passwords_count_as_failed_logins() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let yaml = "all_routes: {basic_auth: {users: 'ann:{PLAIN}open'}}\n\
         rules: [{name: failed, by: ip, windows: 2/year, hits: {statuses: [401]}}]\n";
     let gateway = Gateway::start(app.address, yaml);
     for (password, status) in [("open", 200), ("a", 401), ("b", 401), ("open", 429)] {
-        let response = gateway.ask(&login("/", &format!("ann:{password}"))).await;
+        let response = gateway.send(&login("/", &format!("ann:{password}"))).await;
         assert_eq!(response.status(), status, "{password}");
     }
 }

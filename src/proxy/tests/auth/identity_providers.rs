@@ -11,9 +11,9 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-use super::jwt::{get, settled};
-use crate::tests::access_log::{logged, next};
-use crate::tests::downstream::tls::{Authority, Issued};
+use super::jwt::{get, final_status};
+use crate::tests::access_log::{with_access_log, next};
+use crate::tests::downstream::tls::{TestCa, CertAndKey};
 use crate::tests::*;
 
 const ISSUER: &str = "https://id.test/";
@@ -65,7 +65,7 @@ async fn answer<S: AsyncRead + AsyncWrite + Unpin>(peer: &mut Peer<S>, status: u
 /// Publishes `keys` at `/keys`, and a discovery document for `issuer` at any other path.
 async fn provider(issuer: &'static str, keys: &Arc<Mutex<Vec<Value>>>) -> Upstream {
     let keys = Arc::clone(keys);
-    Upstream::play(move |mut peer, _| {
+    Upstream::spawn(move |mut peer, _| {
         let keys = Arc::clone(&keys);
         async move {
             let Some(request) = peer.head().await else { return };
@@ -88,16 +88,16 @@ fn config(auth: &str, issuer: &str) -> String {
 #[tokio::test]
 async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
     let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
     let issuer = format!(
         "issuer: '{ISSUER}', discovery: 'http://{}/oidc'",
         provider.address
     );
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
     within(async {
-        assert_eq!(settled(&gateway, "/", &Key(1).bearer(&json!({}))).await, 200);
+        assert_eq!(final_status(&gateway, "/", &Key(1).bearer(&json!({}))).await, 200);
         keys.lock().unwrap().push(Key(2).jwk());
-        assert_eq!(settled(&gateway, "/", &Key(2).bearer(&json!({}))).await, 200);
+        assert_eq!(final_status(&gateway, "/", &Key(2).bearer(&json!({}))).await, 200);
         assert_eq!(provider.connections(), 4, "two fetches of two documents");
         let expired = Key(3).bearer(&json!({ "exp": 1 }));
         assert_eq!(get(&gateway, "/", &expired).await.status(), 401);
@@ -116,7 +116,7 @@ async fn a_new_key_never_gets_401_and_unknown_keys_do_not_flood_the_issuer() {
 #[tokio::test]
 async fn each_rejection_has_its_reason_in_the_access_log() {
     let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
     let issuer = format!(
         "issuer: '{ISSUER}', jwks: 'http://{}/keys', audience: api, claims: {{org.id: [7, 8]}}",
         provider.address
@@ -126,7 +126,7 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
         - {name: short, path: /short, upstream: up, auth: {from: jwt, tokens: {lifetime_max: 1h}}}\n\
         - {name: open, path: /open, upstream: up, auth: {from: jwt, anonymous: guest}}\n";
     let auth = "from: [jwt, 'jwt:header:x-assertion']";
-    let (gateway, lines) = logged(upstream.address, &(config(auth, &issuer) + routes));
+    let (gateway, lines) = with_access_log(upstream.address, &(config(auth, &issuer) + routes));
     let with = |name: &str, value: Value| Key(1).bearer(&json!({ "org": { "id": 7 }, name: value }));
     let valid = with("scope", "read admin".into());
     let bare = format!("X-Assertion: {}", Key(1).token(&json!({ "org": { "id": 8 } })));
@@ -166,7 +166,7 @@ async fn each_rejection_has_its_reason_in_the_access_log() {
         ("/open", forged, 200, Some("jwt_signature")),
     ] {
         assert_eq!(
-            within(settled(&gateway, path, &fields)).await,
+            within(final_status(&gateway, path, &fields)).await,
             status,
             "{reason:?}"
         );
@@ -183,7 +183,7 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
     let [mut shared, mut of_a] = [Key(1).jwk(), Key(2).jwk()];
     (shared["issuer"], of_a["issuer"]) = (TEMPLATE.into(), name(&a).into());
     let keys = Arc::new(Mutex::new(vec![shared, of_a]));
-    let (upstream, provider) = (Upstream::mirror().await, provider(TEMPLATE, &keys).await);
+    let (upstream, provider) = (Upstream::echo().await, provider(TEMPLATE, &keys).await);
     let issuer = format!(
         "issuer: '{TEMPLATE}', discovery: 'http://{}/common', audience: api",
         provider.address
@@ -202,7 +202,7 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
     ] {
         let fields = key.bearer(&json!({ "iss": issuer, "tid": tenant, "org": { "id": tenant } }));
         assert_eq!(
-            within(settled(&gateway, "/", &fields)).await,
+            within(final_status(&gateway, "/", &fields)).await,
             status,
             "{issuer} {tenant}"
         );
@@ -211,8 +211,8 @@ async fn a_multi_tenant_issuer_ties_tokens_and_keys_to_their_tenant_and_limits_e
 
 #[tokio::test]
 async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token() {
-    let authority = Authority::new();
-    let Issued { cert, key } = authority.issue(&["127.0.0.1"]);
+    let authority = TestCa::new();
+    let CertAndKey { cert, key } = authority.issue(&["127.0.0.1"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let tls = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -221,7 +221,7 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap())
         .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(tls));
-    let api_server = Upstream::play(move |peer, _| {
+    let api_server = Upstream::spawn(move |peer, _| {
         let accepting = acceptor.accept(peer.stream);
         async move {
             let mut peer = Peer::new(accepting.await.unwrap());
@@ -248,18 +248,18 @@ async fn keys_are_fetched_from_a_kubernetes_api_server_with_its_ca_and_a_token()
         api_server.address,
         folder.display()
     );
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
     for (namespace, status) in [("shop", 200), ("other", 401)] {
         let fields = Key(1).bearer(&json!({ "kubernetes.io": { "namespace": namespace } }));
-        assert_eq!(within(settled(&gateway, "/", &fields)).await, status);
+        assert_eq!(within(final_status(&gateway, "/", &fields)).await, status);
     }
 }
 
 #[tokio::test]
 async fn client_id_replaces_aud_only_as_a_required_claim() {
     let keys = Arc::new(Mutex::new(vec![Key(1).jwk()]));
-    let (upstream, provider) = (Upstream::mirror().await, provider(ISSUER, &keys).await);
+    let (upstream, provider) = (Upstream::echo().await, provider(ISSUER, &keys).await);
     let issuer = format!(
         "issuer: '{ISSUER}', jwks: 'http://{}/keys', claims: {{client_id: shop, token_use: access}}",
         provider.address
@@ -267,6 +267,6 @@ async fn client_id_replaces_aud_only_as_a_required_claim() {
     let gateway = Gateway::start(upstream.address, &config("from: jwt", &issuer));
     for (client, status) in [("shop", 200), ("other", 401)] {
         let fields = Key(1).bearer(&json!({ "aud": null, "token_use": "access", "client_id": client }));
-        assert_eq!(within(settled(&gateway, "/", &fields)).await, status);
+        assert_eq!(within(final_status(&gateway, "/", &fields)).await, status);
     }
 }

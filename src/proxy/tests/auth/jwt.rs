@@ -37,12 +37,12 @@ pub(crate) async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message 
         .map(|line| format!("{line}\r\n"))
         .collect();
     gateway
-        .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
+        .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
         .await
 }
 
 /// The first status other than 503, which a slow machine returns while keys are being fetched.
-pub(crate) async fn settled(gateway: &Gateway, path: &str, fields: &str) -> u16 {
+pub(crate) async fn final_status(gateway: &Gateway, path: &str, fields: &str) -> u16 {
     loop {
         match get(gateway, path, fields).await.status() {
             503 => tokio::task::yield_now().await,
@@ -53,7 +53,7 @@ pub(crate) async fn settled(gateway: &Gateway, path: &str, fields: &str) -> u16 
 
 #[tokio::test]
 async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = TOKENS
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string())
@@ -112,10 +112,10 @@ async fn each_user_of_a_token_has_a_limit_and_only_the_staff_gets_in() {
 
 #[tokio::test]
 async fn keys_are_read_from_where_their_issuer_publishes_them() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let (token, jwk) = fixture("RS256");
     let document = serde_json::json!({ "keys": [jwk] }).to_string();
-    let issuer = Upstream::play(move |mut peer, _| {
+    let issuer = Upstream::spawn(move |mut peer, _| {
         let document = document.clone();
         async move {
             while let Some(request) = peer.head().await {
@@ -141,13 +141,13 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
     ));
     let ours = format!("Authorization: Bearer {token}");
     within(async {
-        assert_eq!(settled(&gateway, "/", &ours).await, 200);
+        assert_eq!(final_status(&gateway, "/", &ours).await, 200);
         let (other, _) = fixture("ES256");
         assert_eq!(
-            settled(&gateway, "/", &format!("Authorization: Bearer {other}")).await,
+            final_status(&gateway, "/", &format!("Authorization: Bearer {other}")).await,
             401
         );
-        let preflight = gateway.ask("OPTIONS / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let preflight = gateway.send("OPTIONS / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(preflight.status(), 200);
     })
     .await;
@@ -160,7 +160,7 @@ async fn keys_are_read_from_where_their_issuer_publishes_them() {
 
 #[tokio::test]
 async fn robots_are_kept_out_by_what_they_call_themselves() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(
         upstream.address,
         "all_routes: {user_agents: {deny: badbot, deny_robots: true}}\n",
@@ -181,7 +181,7 @@ async fn robots_are_kept_out_by_what_they_call_themselves() {
 
 #[tokio::test]
 async fn rules_see_the_identity_headers_that_the_upstream_receives() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(&format!(
         "node_id: a\nlisten: 127.0.0.1:0\nupstreams: [{{name: app, targets: 'http://{}'}}]\n\
          consumers:\n- {{name: a, groups: red, tokens: [{{issuer: a, secret: s}}]}}\n\

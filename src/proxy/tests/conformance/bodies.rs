@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 use super::*;
 
 /// Pieces as they come from the other end.
-struct Pieces(mpsc::UnboundedReceiver<&'static str>);
+struct ChannelBody(mpsc::UnboundedReceiver<&'static str>);
 
-impl Body for Pieces {
+impl Body for ChannelBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -35,10 +35,10 @@ fn gateway(upstream: &Upstream) -> Gateway {
     Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-fn request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<Pieces>) {
+fn request(method: Method) -> (mpsc::UnboundedSender<&'static str>, Request<ChannelBody>) {
     let (pieces, body) = mpsc::unbounded_channel();
     let request = Request::builder().method(method).uri("http://h2.test/");
-    (pieces, request.body(Pieces(body)).unwrap())
+    (pieces, request.body(ChannelBody(body)).unwrap())
 }
 
 #[tokio::test]
@@ -73,7 +73,7 @@ async fn a_body_without_a_length_is_held_to_the_bound_while_it_is_passed_on() {
 
 #[tokio::test]
 async fn a_body_that_exceeds_the_bound_after_the_response_has_begun_resets_its_stream_alone() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         if peer
             .head()
             .await

@@ -6,10 +6,10 @@ use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
 
-use super::requests::judge;
+use super::requests::check_upstream;
 use super::*;
 
-type Sent = UnsyncBoxBody<Bytes, std::convert::Infallible>;
+type TestBody = UnsyncBoxBody<Bytes, std::convert::Infallible>;
 
 /// What HTTP/2 allows to be sent, each a field and its value, and what of it must not be upstream.
 const FIELDS: &[(&str, &str, &str)] = &[
@@ -29,7 +29,7 @@ const FIELDS: &[(&str, &str, &str)] = &[
 ];
 
 /// Bodies: none, one of a known length, one of an unknown one, and one with trailers.
-fn bodies() -> [(&'static str, Sent); 4] {
+fn bodies() -> [(&'static str, TestBody); 4] {
     let pieces = |last: Frame<Bytes>| {
         let frames = [Frame::data(Bytes::from_static(b"0\r\n\r\nGET /smuggled")), last];
         StreamBody::new(futures_util::stream::iter(frames.map(Ok))).boxed_unsync()
@@ -58,7 +58,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
     let mut failures = Vec::new();
     let mut count = 0;
     within(async {
-        let mut sender = gateway.connect_http2::<Sent>().await;
+        let mut sender = gateway.connect_http2::<TestBody>().await;
         for method in [
             "GET", "HEAD", "OPTIONS", "DELETE", "POST", "PUT", "PATCH", "PROPFIND",
         ] {
@@ -87,7 +87,7 @@ async fn each_request_over_http2_is_one_compliant_request_over_http1() {
                     // HTTP/1 has trailers where the head names them.
                     let has_trailer = *name == "trailer" && kind == "trailers";
                     seen.extend(has_trailer.then_some("\r\n0\r\nx-sum: 42\r\n\r\n"));
-                    if let Err(failure) = judge(&upstream, &seen) {
+                    if let Err(failure) = check_upstream(&upstream, &seen) {
                         failures.push(format!("{method} {name}, {kind} body: {failure}"));
                     }
                     let requests = upstream.windows(6).filter(|text| text == b" /x/%7").count();
@@ -138,7 +138,7 @@ async fn a_target_means_the_same_over_http1_and_http2() {
             assert_eq!(response.status(), status, "{target} over HTTP/2");
             let over_http2 = recorder.take();
             let answer = gateway
-                .ask(&format!("GET {target} HTTP/1.1\r\nhost: a.test\r\n\r\n"))
+                .send(&format!("GET {target} HTTP/1.1\r\nhost: a.test\r\n\r\n"))
                 .await;
             assert_eq!(answer.status(), status, "{target} over HTTP/1");
             for upstream in [over_http2, recorder.take()] {
@@ -160,7 +160,7 @@ async fn health_is_asked_for_by_a_compliant_request() {
         !recorder.bytes.lock().unwrap().is_empty()
     })
     .await;
-    let judged = judge(
+    let judged = check_upstream(
         &recorder.take(),
         &["GET /health?deep=1 HTTP/1.1\r\n", "\r\nhost: "],
     );

@@ -78,7 +78,7 @@ async fn a_connection_that_is_flooded_with_frames_is_closed() {
         let told = flood(&gateway, resets).await;
         assert!(matches!(told, None | Some(11)), "{told:?}");
         assert_eq!(
-            gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+            gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
             200
         );
     })
@@ -112,7 +112,7 @@ async fn a_client_that_never_ends_a_head_or_makes_weir_reset_its_streams_is_clos
         ] {
             assert!(matches!(told, None | Some(1 | 11)), "{name}: {told:?}");
         }
-        let next = gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let next = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(next.status(), 200);
     })
     .await;

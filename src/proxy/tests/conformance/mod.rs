@@ -22,7 +22,7 @@ impl Recorder {
     async fn new() -> Self {
         let bytes = Arc::new(Mutex::new(Vec::new()));
         let log = Arc::clone(&bytes);
-        let upstream = Upstream::play(move |peer, _| record(peer, Arc::clone(&log))).await;
+        let upstream = Upstream::spawn(move |peer, _| record(peer, Arc::clone(&log))).await;
         Self { upstream, bytes }
     }
 

@@ -7,11 +7,11 @@ use http_desync_guardian::RequestSafetyTier;
 use http_desync_guardian::request_analyzer::HttpRequestData;
 
 use super::*;
-use After::{Closed, Open};
+use ConnectionState::{Closed, Open};
 
 /// What becomes of the connection after the responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum After {
+enum ConnectionState {
     /// It takes another request, which is understood.
     Open,
     /// It is closed, and nothing more has come.
@@ -25,7 +25,7 @@ type Case = (
     &'static str,
     &'static [u8],
     &'static [u16],
-    After,
+    ConnectionState,
     &'static [&'static str],
 );
 
@@ -263,9 +263,9 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
     assert!(cases.len() >= 120, "{}", cases.len());
     let mut failures = Vec::new();
     for (section, bytes, statuses, after, seen) in cases {
-        let played = play(&gateway, &recorder, &bytes, statuses, after);
+        let played = run_case(&gateway, &recorder, &bytes, statuses, after);
         let judged = match tokio::time::timeout(Duration::from_secs(10), played).await {
-            Ok(Ok(upstream)) => judge(&upstream, seen),
+            Ok(Ok(upstream)) => check_upstream(&upstream, seen),
             Ok(Err(failure)) => Err(failure),
             Err(_) => Err("it hangs".to_owned()),
         };
@@ -277,12 +277,12 @@ async fn each_request_has_its_status_and_nothing_ambiguous_reaches_the_upstream(
 }
 
 /// Sends `bytes`, and answers what reached the upstream, or what went otherwise than it should.
-async fn play(
+async fn run_case(
     gateway: &Gateway,
     recorder: &Recorder,
     bytes: &[u8],
     statuses: &[u16],
-    after: After,
+    after: ConnectionState,
 ) -> Result<Vec<u8>, String> {
     let mut client = gateway.connect().await;
     client.stream.write_all(bytes).await.unwrap();
@@ -306,7 +306,7 @@ async fn play(
         }
     }
     // What was held up on its way would come before this.
-    let last = gateway.ask("GET /after HTTP/1.1\r\nHost: a\r\n\r\n").await;
+    let last = gateway.send("GET /after HTTP/1.1\r\nHost: a\r\n\r\n").await;
     assert_eq!(last.status(), 200);
     upstream.extend(recorder.take());
     Ok(upstream)
@@ -316,21 +316,21 @@ async fn play(
 async fn status(client: &mut Peer) -> Option<u16> {
     let head = client.head().await?;
     if let Some(length) = head.field("content-length") {
-        client.exactly(length.parse().unwrap()).await;
+        client.read_exact(length.parse().unwrap()).await;
     }
     Some(head.status())
 }
 
 /// Each request in `upstream` has to be compliant by another's rules, and what is there be as in `seen`.
-pub(super) fn judge(mut upstream: &[u8], seen: &[&str]) -> Result<(), String> {
+pub(super) fn check_upstream(mut upstream: &[u8], expected: &[&str]) -> Result<(), String> {
     let mut texts = Vec::new();
     while let Some(length) = message_length(upstream) {
         let (message, rest) = upstream.split_at(length);
         let head = message.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4;
-        let verdict = HttpRequestData::analyze_raw_request(&message[..head]);
+        let result = HttpRequestData::analyze_raw_request(&message[..head]);
         // Bytes outside of ASCII are allowed in values (RFC 9110 §5.5), but not by these rules.
-        if verdict.tier != RequestSafetyTier::Compliant && message.is_ascii() {
-            return Err(format!("{:?} in {}", verdict.message, message.escape_ascii()));
+        if result.tier != RequestSafetyTier::Compliant && message.is_ascii() {
+            return Err(format!("{:?} in {}", result.message, message.escape_ascii()));
         }
         texts.push(String::from_utf8_lossy(message).to_string());
         upstream = rest;
@@ -340,7 +340,7 @@ pub(super) fn judge(mut upstream: &[u8], seen: &[&str]) -> Result<(), String> {
     }
     texts.retain(|text| !text.starts_with("GET /in-step ") && !text.starts_with("GET /after "));
     let text = texts.concat();
-    if text.is_empty() != seen.is_empty() {
+    if text.is_empty() != expected.is_empty() {
         return Err(format!("upstream got {text:?}"));
     }
     let lower = text.to_ascii_lowercase();
@@ -348,7 +348,7 @@ pub(super) fn judge(mut upstream: &[u8], seen: &[&str]) -> Result<(), String> {
         Some(part) => lower.contains(part),
         None => !text.contains(**part) && !lower.contains(**part),
     };
-    match seen.iter().find(is_wrong) {
+    match expected.iter().find(is_wrong) {
         Some(part) => Err(format!("{part:?} does not hold of {text:?}")),
         None => Ok(()),
     }
@@ -420,7 +420,7 @@ async fn requests_over_the_limits_are_told_so() {
     ];
     within(async {
         for (request, status) in table {
-            let response = gateway.ask(&request).await;
+            let response = gateway.send(&request).await;
             assert_eq!(response.status(), status, "{}", &request[..80.min(request.len())]);
             let upstream = recorder.take();
             assert_eq!(upstream.is_empty(), status != 200);
@@ -491,10 +491,10 @@ async fn the_example_of_the_documentation_runs_with_its_limits() {
     let post = |length: usize| format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n");
     within(async {
         let whole = format!("{}{}", post(1 << 20), "x".repeat(1 << 20));
-        assert_eq!(gateway.ask(&whole).await.status(), 200);
-        assert_eq!(gateway.ask(&post((1 << 20) + 1)).await.status(), 413);
+        assert_eq!(gateway.send(&whole).await.status(), 200);
+        assert_eq!(gateway.send(&post((1 << 20) + 1)).await.status(), 413);
         let long = format!("GET /{} HTTP/1.1\r\nHost: a\r\n\r\n", "x".repeat(4096));
-        assert_eq!(gateway.ask(&long).await.status(), 414);
+        assert_eq!(gateway.send(&long).await.status(), 414);
     })
     .await;
 }

@@ -53,7 +53,7 @@ const CASES: &[Case] = &[
 async fn a_response_that_two_readers_could_read_differently_is_a_502_and_its_connection_is_discarded() {
     for (section, response, status) in CASES {
         let name = format!("RFC {section}: {}", response.escape_ascii());
-        let upstream = Upstream::play(move |mut peer, turn| async move {
+        let upstream = Upstream::spawn(move |mut peer, turn| async move {
             peer.head().await;
             let good: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
             let answer = if turn == 0 { *response } else { good };
@@ -69,14 +69,14 @@ async fn a_response_that_two_readers_could_read_differently_is_a_502_and_its_con
         within(async {
             // Not idempotent, so that it is never sent twice.
             let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
-            let first = gateway.ask(post).await;
+            let first = gateway.send(post).await;
             assert_eq!(first.status(), *status, "{name}\n{}", first.head);
             if *status == 200 {
                 assert_eq!(first.text(), "ok", "{name}");
                 let length = first.field("content-length").unwrap_or("2".into());
                 assert_eq!(length, "2", "{name}");
             }
-            assert_eq!(gateway.ask(post).await.status(), 200, "{name}");
+            assert_eq!(gateway.send(post).await.status(), 200, "{name}");
         })
         .await;
         assert_eq!(
@@ -93,7 +93,7 @@ async fn what_is_odd_about_the_fields_of_a_response_is_mended_before_it_goes_on(
         Connection:\r\n X-Hop\r\nX-Hop: 1\r\nContent-Length: 2\r\n\r\nok";
     let upstream = responding(response).await;
     let gateway = Gateway::start(upstream.address, "");
-    let answer = within(gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let answer = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!((answer.status(), answer.text()), (200, "ok"));
     for (field, value) in [
         ("x-odd", Some("a")),
@@ -111,7 +111,7 @@ async fn what_is_odd_about_the_fields_of_a_response_is_mended_before_it_goes_on(
 
 /// An upstream that has one response for each connection, and closes that behind it.
 async fn responding(response: &'static str) -> Upstream {
-    Upstream::play(move |mut peer, _| async move {
+    Upstream::spawn(move |mut peer, _| async move {
         peer.head().await;
         peer.send(response).await;
     })
@@ -154,7 +154,7 @@ async fn a_response_that_breaks_after_its_head_is_never_an_empty_one() {
 #[tokio::test]
 async fn a_large_head_passes_in_however_many_parts_it_comes() {
     let cookie = format!("Set-Cookie: a={}\r\n", "x".repeat(3_000));
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let head = format!(
             "HTTP/1.1 200 OK\r\n{}Content-Length: 2\r\n\r\nok",
             cookie.repeat(20)
@@ -171,7 +171,7 @@ async fn a_large_head_passes_in_however_many_parts_it_comes() {
     .await;
     let gateway = Gateway::start(upstream.address, "");
     for _ in 0..10 {
-        let answer = within(gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+        let answer = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
         assert_eq!((answer.status(), answer.text()), (200, "ok"));
     }
 }
@@ -193,7 +193,7 @@ async fn an_old_client_is_told_that_a_response_of_unknown_length_ends_the_connec
             "{}",
             head.head
         );
-        assert_eq!(client.exactly(2).await, b"ok");
+        assert_eq!(client.read_exact(2).await, b"ok");
         assert!(client.is_at_end().await);
     })
     .await;
@@ -237,7 +237,7 @@ async fn nothing_that_a_client_sends_early_goes_upstream_before_the_switch_of_pr
     let (asked, mut hears) = tokio::sync::mpsc::unbounded_channel();
     let go = Arc::new(tokio::sync::Notify::new());
     let waits = Arc::clone(&go);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let (asked, waits) = (asked.clone(), Arc::clone(&waits));
         async move {
             peer.head().await.unwrap();
@@ -247,7 +247,7 @@ async fn nothing_that_a_client_sends_early_goes_upstream_before_the_switch_of_pr
                 "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n",
             )
             .await;
-            asked.send(peer.exactly(9).await).unwrap();
+            asked.send(peer.read_exact(9).await).unwrap();
             peer.send("bye").await;
         }
     })
@@ -263,7 +263,7 @@ async fn nothing_that_a_client_sends_early_goes_upstream_before_the_switch_of_pr
         go.notify_one();
         assert_eq!(client.head().await.unwrap().status(), 101);
         assert_eq!(hears.recv().await.unwrap(), b"GET / HTT");
-        assert_eq!(client.exactly(3).await, b"bye");
+        assert_eq!(client.read_exact(3).await, b"bye");
     })
     .await;
 }

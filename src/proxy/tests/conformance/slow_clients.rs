@@ -53,7 +53,7 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408() {
 
 #[tokio::test]
 async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.fill().await {
             if peer.unread.ends_with(b"\r\nabcd") {
                 peer.send("HTTP/1.1 204 No Content\r\n\r\n").await;
@@ -90,7 +90,7 @@ async fn a_body_may_stand_still_while_its_request_waits_for_a_connection() {
 /// An upstream that sends without end, and says so when it can no longer.
 async fn endless() -> (Upstream, tokio::sync::mpsc::UnboundedReceiver<()>) {
     let (left, leaves) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let left = left.clone();
         async move {
             peer.head().await;
@@ -188,7 +188,7 @@ async fn a_client_that_opens_its_windows_of_http2_by_little_is_cut_off() {
 
 #[tokio::test]
 async fn a_tunnel_counts_as_a_connection_to_its_end() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             if request.field("upgrade").is_none() {
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
@@ -215,7 +215,7 @@ async fn a_tunnel_counts_as_a_connection_to_its_end() {
         // In the time of so many turns of the worker, it would have been accepted.
         for _ in 0..50 {
             tunnel.send("hello").await;
-            assert_eq!(tunnel.exactly(5).await, b"hello");
+            assert_eq!(tunnel.read_exact(5).await, b"hello");
         }
         assert_eq!(gateway.metrics().connections, 1);
         assert!(next.stream.try_read(&mut [0; 1]).is_err());
@@ -227,7 +227,7 @@ async fn a_tunnel_counts_as_a_connection_to_its_end() {
 
 #[tokio::test]
 async fn a_tunnel_that_is_silent_and_a_connection_without_requests_are_closed() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let answer = match request.field("upgrade") {
                 None => "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n",

@@ -9,7 +9,7 @@ use http::Request;
 
 use super::*;
 
-const PIECE: Bytes = Bytes::from_static(&[b'x'; 4096]);
+const CHUNK: Bytes = Bytes::from_static(&[b'x'; 4096]);
 
 /// A connection of HTTP/2 whose streams are handled one by one.
 async fn connect(gateway: &Gateway) -> (SendRequest<Bytes>, PingPong) {
@@ -50,7 +50,7 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
     );
     within(async {
         assert_eq!(
-            gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+            gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
             200
         );
         let (client, mut pings) = connect(&gateway).await;
@@ -58,14 +58,14 @@ async fn a_refused_request_is_answered_and_its_stream_is_not_reset_while_its_bod
             for _ in 0..30 {
                 // All at once.
                 let (response, mut body) = post(&client, expect).await;
-                body.send_data(PIECE, true).unwrap();
+                body.send_data(CHUNK, true).unwrap();
                 assert_eq!(status(response).await, refused);
                 // The body after the answer. With that of a ping, whatever followed the answer has come.
                 let (response, mut body) = post(&client, expect).await;
                 assert_eq!(status(response).await, refused);
                 for is_last in [false, true] {
                     pings.ping(Ping::opaque()).await.unwrap();
-                    body.send_data(PIECE, is_last).unwrap();
+                    body.send_data(CHUNK, is_last).unwrap();
                 }
             }
         }
@@ -83,7 +83,7 @@ async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
         let (response, mut body) = post(&client, "foo").await;
         assert_eq!(status(response).await, 417);
         let reset = loop {
-            body.reserve_capacity(PIECE.len());
+            body.reserve_capacity(CHUNK.len());
             let turn = std::future::poll_fn(|cx| match body.poll_reset(cx) {
                 Poll::Ready(reset) => Poll::Ready(Err(reset.unwrap())),
                 Poll::Pending => body.poll_capacity(cx).map(Ok),
@@ -92,14 +92,14 @@ async fn a_body_that_nobody_wants_is_not_taken_for_ever() {
                 Ok(sent) => sent,
                 Err(reset) => break reset,
             };
-            let room = sent.and_then(Result::ok).unwrap_or_default().min(PIECE.len());
-            if room > 0 && body.send_data(PIECE.slice(..room), false).is_err() {
+            let room = sent.and_then(Result::ok).unwrap_or_default().min(CHUNK.len());
+            if room > 0 && body.send_data(CHUNK.slice(..room), false).is_err() {
                 break h2::Reason::NO_ERROR;
             }
         };
         assert_eq!(reset, h2::Reason::NO_ERROR);
         let (response, mut body) = post(&client, "").await;
-        body.send_data(PIECE, true).unwrap();
+        body.send_data(CHUNK, true).unwrap();
         assert_eq!(status(response).await, 200);
     })
     .await;
@@ -126,7 +126,7 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on(
         }
         assert_eq!(status(silent).await, 408);
         let (response, mut body) = post(&client, "").await;
-        body.send_data(PIECE, true).unwrap();
+        body.send_data(CHUNK, true).unwrap();
         assert_eq!(status(response).await, 200);
     })
     .await;
@@ -134,8 +134,8 @@ async fn a_body_that_comes_to_a_halt_or_only_trickles_is_a_408_and_others_go_on(
 
 /// Answers before it has the request: `/echo` with what comes, `/late` with what it has to say once all has come. `/waits`
 /// is not answered.
-async fn talker() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+async fn duplex_upstream() -> Upstream {
+    Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
         if request.head.contains("/waits") {
             while peer.fill().await {}
@@ -150,14 +150,14 @@ async fn talker() -> Upstream {
             }
             return;
         }
-        peer.until("0\r\n\r\n").await;
+        peer.read_until("0\r\n\r\n").await;
         peer.send("3\r\nall\r\n0\r\n\r\n").await;
     })
     .await
 }
 
 /// A POST in chunks whose response has begun.
-async fn begun(gateway: &Gateway, path: &str) -> Peer {
+async fn start_upload(gateway: &Gateway, path: &str) -> Peer {
     let mut client = gateway.connect().await;
     client
         .send(&format!(
@@ -171,10 +171,10 @@ async fn begun(gateway: &Gateway, path: &str) -> Peer {
 
 #[tokio::test]
 async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
-    let upstream = talker().await;
+    let upstream = duplex_upstream().await;
     let gateway = super::slow_clients::gateway("  body_timeout: 200ms\n", &upstream);
     within(async {
-        let mut http1 = begun(&gateway, "/echo").await;
+        let mut http1 = start_upload(&gateway, "/echo").await;
         let (client, _pings) = connect(&gateway).await;
         let mut client = client.ready().await.unwrap();
         let request = Request::post("http://a/echo").body(()).unwrap();
@@ -184,7 +184,7 @@ async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
         // Whoever has no answer yet is given up meanwhile, and would be twice.
         for _ in 0..2 {
             let silent = "POST /waits HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n";
-            assert_eq!(gateway.ask(silent).await.status(), 408);
+            assert_eq!(gateway.send(silent).await.status(), 408);
         }
         sent.send_data(Bytes::from_static(b"still here"), true).unwrap();
         assert_eq!(echoed.data().await.unwrap().unwrap(), "still here");
@@ -197,17 +197,17 @@ async fn a_client_that_talks_with_its_upstream_may_be_silent_for_long() {
 
 #[tokio::test]
 async fn an_upstream_may_be_silent_for_as_long_as_the_client_talks() {
-    let upstream = talker().await;
+    let upstream = duplex_upstream().await;
     let yaml = format!(
         "upstreams:\n  - name: up\n    targets: [http://{}]\n    idle_timeout: 500ms\n",
         upstream.address
     );
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     within(async {
-        let mut talking = begun(&gateway, "/late").await;
+        let mut talking = start_upload(&gateway, "/late").await;
         let silence = async {
             for _ in 0..2 {
-                assert!(begun(&gateway, "/late").await.is_at_end().await);
+                assert!(start_upload(&gateway, "/late").await.is_at_end().await);
             }
         };
         let talk = async {

@@ -1,6 +1,6 @@
 //! Listeners behind a balancer that says whose connection it passes on.
 
-use super::tls::{Authority, ONE};
+use super::tls::{TestCa, ONE_CERT};
 use crate::telemetry::metrics::labels::TransportFailure;
 use crate::tests::*;
 
@@ -10,8 +10,8 @@ const V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xcb\0\x71\x08\xc0\0\x02\x
 const V2_LOCAL: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
 
 /// A gateway that wants PROXY headers from `trusted`, and limits each client to two requests.
-async fn behind(trusted: &str, more: &str) -> (Gateway, Upstream) {
-    let upstream = Upstream::mirror().await;
+async fn start(trusted: &str, more: &str) -> (Gateway, Upstream) {
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', proxy_protocol: true{more}}}]\n\
          proxy: {{workers: 1, trusted_proxies: [{trusted}], header_read_timeout: 300ms}}\n\
@@ -25,7 +25,7 @@ async fn behind(trusted: &str, more: &str) -> (Gateway, Upstream) {
 }
 
 /// The client that the upstream was told of.
-fn told(response: &Message) -> String {
+fn forwarded_for(response: &Message) -> String {
     let head = Message {
         head: response.text().to_owned(),
         body: Vec::new(),
@@ -35,7 +35,7 @@ fn told(response: &Message) -> String {
 
 #[tokio::test]
 async fn the_client_is_the_one_that_the_header_names() {
-    let (gateway, _upstream) = behind("127.0.0.0/8", "").await;
+    let (gateway, _upstream) = start("127.0.0.0/8", "").await;
     within(async {
         for (header, expected) in [
             (V1.as_bytes(), "203.0.113.7"),
@@ -49,7 +49,7 @@ async fn the_client_is_the_one_that_the_header_names() {
             let forged = b"GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 6.6.6.6\r\n\r\n";
             let mut client = gateway.connect().await;
             client.stream.write_all(&[header, forged].concat()).await.unwrap();
-            assert_eq!(told(&client.receive().await), expected);
+            assert_eq!(forwarded_for(&client.receive().await), expected);
         }
         // Certificates and whatever else a balancer tells, as much as fits, some of it with the request.
         for length in [12 + 3, 600, u16::MAX] {
@@ -70,7 +70,7 @@ async fn the_client_is_the_one_that_the_header_names() {
                 .write_all(&[rest, GET.as_bytes()].concat())
                 .await
                 .unwrap();
-            assert_eq!(told(&client.receive().await), expected);
+            assert_eq!(forwarded_for(&client.receive().await), expected);
         }
         // Cut anywhere, and the same client as above: its second request, and its third.
         let mut client = gateway.connect().await;
@@ -96,10 +96,10 @@ async fn the_client_is_the_one_that_the_header_names() {
 
 #[tokio::test]
 async fn the_header_comes_before_tls() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let tls = ONE.replace("FOLDER", &authority.folder.path().display().to_string());
-    let (gateway, _upstream) = behind("127.0.0.1", &format!(", tls: {{{tls}}}")).await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let tls = ONE_CERT.replace("FOLDER", &authority.folder.path().display().to_string());
+    let (gateway, _upstream) = start("127.0.0.1", &format!(", tls: {{{tls}}}")).await;
     within(async {
         let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
         stream.write_all(V2).await.unwrap();
@@ -114,7 +114,7 @@ async fn the_header_comes_before_tls() {
         );
         client.send(GET).await;
         let response = client.receive().await;
-        assert_eq!(told(&response), "203.0.113.8");
+        assert_eq!(forwarded_for(&response), "203.0.113.8");
         assert!(response.text().contains("x-forwarded-proto: https\r\n"));
     })
     .await;
@@ -122,7 +122,7 @@ async fn the_header_comes_before_tls() {
 
 #[tokio::test]
 async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
-    let (gateway, upstream) = behind("127.0.0.1", "").await;
+    let (gateway, upstream) = start("127.0.0.1", "").await;
     let long = format!("PROXY UNKNOWN {}", "x".repeat(200));
     within(async {
         let refused = [
@@ -157,7 +157,7 @@ async fn a_connection_without_a_valid_header_in_time_is_closed_unanswered() {
 
 #[tokio::test]
 async fn nobody_but_a_trusted_proxy_may_speak_for_others() {
-    let (gateway, upstream) = behind("192.0.2.0/24", "").await;
+    let (gateway, upstream) = start("192.0.2.0/24", "").await;
     within(async {
         let mut client = gateway.connect().await;
         // It is closed without being read.

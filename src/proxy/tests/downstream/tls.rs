@@ -19,25 +19,25 @@ use crate::server::reload::ReloadError;
 use crate::telemetry::metrics::labels::{ReloadOutcome, TransportFailure};
 use crate::tests::*;
 
-static NEWEST: &[&SupportedProtocolVersion] = &[&TLS13];
-static OLDER: &[&SupportedProtocolVersion] = &[&TLS12];
-static BOTH: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
+static TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
+static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&TLS12];
+static TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 pub(crate) const GET: &str = "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
 
 /// An authority, and the folder that its certificates are put into.
-pub(crate) struct Authority {
+pub(crate) struct TestCa {
     issuer: CertifiedIssuer<'static, KeyPair>,
     pub(crate) folder: TempDir,
 }
 
 /// A certificate and its key as PEM.
-pub(crate) struct Issued {
+pub(crate) struct CertAndKey {
     pub(crate) cert: String,
     pub(crate) key: String,
 }
 
-impl Authority {
+impl TestCa {
     pub(crate) fn new() -> Self {
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -51,11 +51,11 @@ impl Authority {
     }
 
     /// A certificate for `names`; with `://` in it, a name is a URI.
-    pub(crate) fn issue(&self, names: &[&str]) -> Issued {
+    pub(crate) fn issue(&self, names: &[&str]) -> CertAndKey {
         self.issue_for(names, &KeyPair::generate().unwrap())
     }
 
-    fn issue_for(&self, names: &[&str], key: &KeyPair) -> Issued {
+    fn issue_for(&self, names: &[&str], key: &KeyPair) -> CertAndKey {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, names[0]);
         let name = |name: &&str| {
@@ -69,18 +69,18 @@ impl Authority {
         };
         params.subject_alt_names = names.iter().map(name).collect();
         let cert = params.signed_by(key, &self.issuer).unwrap();
-        Issued {
+        CertAndKey {
             cert: cert.pem(),
             key: key.serialize_pem(),
         }
     }
 
     /// Puts a certificate for `names` into the folder as `NAME.pem` and `NAME.key`, and answers what it is.
-    pub(crate) fn place(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
+    pub(crate) fn install(&self, name: &str, names: &[&str]) -> CertificateDer<'static> {
         self.put(name, &self.issue(names))
     }
 
-    fn put(&self, name: &str, issued: &Issued) -> CertificateDer<'static> {
+    fn put(&self, name: &str, issued: &CertAndKey) -> CertificateDer<'static> {
         std::fs::write(self.path(&format!("{name}.pem")), &issued.cert).unwrap();
         std::fs::write(self.path(&format!("{name}.key")), &issued.key).unwrap();
         CertificateDer::from_pem_slice(issued.cert.as_bytes()).unwrap()
@@ -96,7 +96,7 @@ impl Authority {
         roots.add(self.issuer.der().clone()).unwrap();
         Client {
             roots,
-            versions: BOTH,
+            versions: TLS12_AND_13,
             schemes: None,
             alpn: Vec::new(),
             identity: None,
@@ -110,7 +110,7 @@ pub(crate) struct Client {
     versions: &'static [&'static SupportedProtocolVersion],
     schemes: Option<Schemes>,
     alpn: Vec<Vec<u8>>,
-    identity: Option<Issued>,
+    identity: Option<CertAndKey>,
 }
 
 /// The kinds of signatures that a client can check.
@@ -125,7 +125,7 @@ impl Client {
         self
     }
 
-    pub(crate) fn with_identity(mut self, identity: Issued) -> Self {
+    pub(crate) fn with_identity(mut self, identity: CertAndKey) -> Self {
         self.identity = Some(identity);
         self
     }
@@ -147,7 +147,7 @@ impl Client {
             .with_root_certificates(self.roots.clone());
         let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
-            Some(Issued { cert, key }) => {
+            Some(CertAndKey { cert, key }) => {
                 let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
                 let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
                 builder.with_client_auth_cert(chain, key).unwrap()
@@ -162,19 +162,19 @@ impl Client {
         gateway: &Gateway,
         host: &str,
     ) -> std::io::Result<Peer<TlsStream<TcpStream>>> {
-        secure(&self.connector(), gateway, host).await
+        connect_tls(&self.connector(), gateway, host).await
     }
 }
 
-pub(crate) async fn secure(
+pub(crate) async fn connect_tls(
     connector: &TlsConnector,
     gateway: &Gateway,
     host: &str,
 ) -> std::io::Result<Peer<TlsStream<TcpStream>>> {
-    secure_at(connector, gateway.address(), host).await
+    connect_tls_at(connector, gateway.address(), host).await
 }
 
-pub(crate) async fn secure_at(
+pub(crate) async fn connect_tls_at(
     connector: &TlsConnector,
     address: SocketAddr,
     host: &str,
@@ -185,7 +185,7 @@ pub(crate) async fn secure_at(
 }
 
 /// What the server has shown of itself.
-pub(crate) fn shown(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'static> {
+pub(crate) fn server_cert(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'static> {
     peer.stream.get_ref().1.peer_certificates().unwrap()[0]
         .clone()
         .into_owned()
@@ -193,8 +193,8 @@ pub(crate) fn shown(peer: &Peer<TlsStream<TcpStream>>) -> CertificateDer<'static
 
 /// A gateway with TLS before an upstream that answers with what it gets; `tls` is the section, `FOLDER` in it the
 /// authority's.
-pub(crate) async fn secured(authority: &Authority, tls: &str, proxy: &str) -> (Gateway, Upstream) {
-    let upstream = Upstream::mirror().await;
+pub(crate) async fn tls_gateway(authority: &TestCa, tls: &str, proxy: &str) -> (Gateway, Upstream) {
+    let upstream = Upstream::echo().await;
     let tls = tls.replace("FOLDER", &authority.folder.path().display().to_string());
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', tls: {{{tls}}}}}]\n\
@@ -207,15 +207,15 @@ pub(crate) async fn secured(authority: &Authority, tls: &str, proxy: &str) -> (G
     )
 }
 
-pub(crate) const ONE: &str = "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}]";
+pub(crate) const ONE_CERT: &str = "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}]";
 
 #[tokio::test]
 async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
-    let authority = Authority::new();
-    let first = authority.place("first", &["first.test", "other.test"]);
-    let wildcard = authority.place("wildcard", &["*.wild.test"]);
-    let exact = authority.place("exact", &["x.wild.test"]);
-    let named = authority.place("named", &["hidden.test"]);
+    let authority = TestCa::new();
+    let first = authority.install("first", &["first.test", "other.test"]);
+    let wildcard = authority.install("wildcard", &["*.wild.test"]);
+    let exact = authority.install("exact", &["x.wild.test"]);
+    let named = authority.install("named", &["hidden.test"]);
     let certificate =
         |name: &str, more: &str| format!("{{cert: FOLDER/{name}.pem, key: FOLDER/{name}.key{more}}}");
     let all = [
@@ -224,7 +224,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
         certificate("exact", ""),
         certificate("named", ", hosts: [Named.test, '*.named.test']"),
     ];
-    let (gateway, _upstream) = secured(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
+    let (gateway, _upstream) = tls_gateway(&authority, &format!("certificates: [{}]", all.join(", ")), "").await;
     within(async {
         for (host, expected) in [
             ("first.test", &first),
@@ -236,7 +236,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
             ("a.named.test", &named),
         ] {
             // The name on the certificate is not that of the host where `hosts` says otherwise: look, then judge.
-            let seen = served_for(&gateway, host).await;
+            let seen = served_cert(&gateway, host).await;
             assert_eq!(&seen, expected, "{host}");
         }
         // A wildcard is one label; unknown names and none get the first.
@@ -247,7 +247,7 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
             "unknown.test",
             "127.0.0.1",
         ] {
-            assert_eq!(served_for(&gateway, host).await, first, "{host}");
+            assert_eq!(served_cert(&gateway, host).await, first, "{host}");
         }
         let mut client = authority.client().connect(&gateway, "y.wild.test").await.unwrap();
         client.send(GET).await;
@@ -257,11 +257,11 @@ async fn a_client_gets_the_certificate_for_the_name_that_it_asks_for() {
 }
 
 /// The certificate that a client without an opinion of it gets.
-async fn served_for(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
+async fn served_cert(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
     use crate::transport::socket::Socket;
-    use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerCheck};
+    use crate::transport::tls::{ClientTls, ClientTlsOptions, ServerTrust};
     let options = ClientTlsOptions {
-        check: ServerCheck::None,
+        trust: ServerTrust::Insecure,
         identity: None,
         http2: false,
     };
@@ -275,13 +275,13 @@ async fn served_for(gateway: &Gateway, host: &str) -> CertificateDer<'static> {
 
 #[tokio::test]
 async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
-    let authority = Authority::new();
-    let common = authority.place("a", &["a.test"]);
+    let authority = TestCa::new();
+    let common = authority.install("a", &["a.test"]);
     let ed25519 = KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
     let other = authority.put("b", &authority.issue_for(&["a.test"], &ed25519));
     let tls =
         "certificates: [{cert: FOLDER/a.pem, key: FOLDER/a.key}, {cert: FOLDER/b.pem, key: FOLDER/b.key}]";
-    let (gateway, _upstream) = secured(&authority, tls, "").await;
+    let (gateway, _upstream) = tls_gateway(&authority, tls, "").await;
     let all = rustls::crypto::ring::default_provider()
         .signature_verification_algorithms
         .mapping;
@@ -291,22 +291,22 @@ async fn of_two_certificates_for_a_name_a_client_gets_one_that_it_can_check() {
         .unwrap();
     let mut client = authority.client();
     within(async {
-        assert_eq!(shown(&client.connect(&gateway, "a.test").await.unwrap()), common);
+        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), common);
         client.schemes = Some(&all[only..=only]);
-        client.versions = NEWEST;
-        assert_eq!(shown(&client.connect(&gateway, "a.test").await.unwrap()), other);
+        client.versions = TLS13_ONLY;
+        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), other);
     })
     .await;
 }
 
 #[tokio::test]
 async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (both, _up) = secured(&authority, ONE, "").await;
-    let (newest, upstream) = secured(&authority, &format!("{ONE}, min_version: 1.3"), "").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (both, _up) = tls_gateway(&authority, ONE_CERT, "").await;
+    let (newest, upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, min_version: 1.3"), "").await;
     within(async {
-        for version in [OLDER, NEWEST] {
+        for version in [TLS12_ONLY, TLS13_ONLY] {
             let client = authority.client().with_version(version);
             let mut client = client.connect(&both, "a.test").await.unwrap();
             client.send(GET).await;
@@ -319,7 +319,7 @@ async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
         }
         let refused = authority
             .client()
-            .with_version(OLDER)
+            .with_version(TLS12_ONLY)
             .connect(&newest, "a.test")
             .await;
         assert!(refused.is_err());
@@ -333,12 +333,12 @@ async fn both_versions_of_tls_are_served_unless_the_older_one_is_ruled_out() {
 
 #[tokio::test]
 async fn changed_certificates_are_taken_up_and_connections_go_on() {
-    let authority = Authority::new();
-    let old = authority.place("a", &["a.test"]);
-    let (gateway, _upstream) = secured(&authority, ONE, "").await;
+    let authority = TestCa::new();
+    let old = authority.install("a", &["a.test"]);
+    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     let client = authority.client();
     let mut running = within(client.connect(&gateway, "a.test")).await.unwrap();
-    assert_eq!(shown(&running), old);
+    assert_eq!(server_cert(&running), old);
     running.send(GET).await;
     running.receive().await;
     assert_eq!(gateway.metrics().certificates.len(), 1);
@@ -353,7 +353,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     .await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
     assert_eq!(
-        shown(&within(client.connect(&gateway, "a.test")).await.unwrap()),
+        server_cert(&within(client.connect(&gateway, "a.test")).await.unwrap()),
         old
     );
 
@@ -364,7 +364,7 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     .await;
     assert_eq!(gateway.metrics().certificates_refused, 0);
     let fresh = within(client.connect(&gateway, "a.test")).await.unwrap();
-    assert_ne!(shown(&fresh), old);
+    assert_ne!(server_cert(&fresh), old);
 
     replace(&authority.path("a.pem"), "-----BEGIN CERTIFICATE-----\n");
     eventually("the reload is rejected", async || {
@@ -372,8 +372,8 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
     })
     .await;
     assert_eq!(
-        shown(&within(client.connect(&gateway, "a.test")).await.unwrap()),
-        shown(&fresh)
+        server_cert(&within(client.connect(&gateway, "a.test")).await.unwrap()),
+        server_cert(&fresh)
     );
 
     within(async {
@@ -386,10 +386,10 @@ async fn changed_certificates_are_taken_up_and_connections_go_on() {
 
 #[tokio::test]
 async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go_on() {
-    let authority = Authority::new();
-    let a = authority.place("a", &["a.test"]);
-    let b = authority.place("b", &["a.test"]);
-    let (mut gateway, upstream) = secured(&authority, ONE, "").await;
+    let authority = TestCa::new();
+    let a = authority.install("a", &["a.test"]);
+    let b = authority.install("b", &["a.test"]);
+    let (mut gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     let folder = authority.folder.path().display().to_string();
     let with = |tls: &str| {
         let yaml = format!(
@@ -406,28 +406,28 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
     let client = authority.client();
     within(async {
         let first = client.connect(&gateway, "a.test").await.unwrap();
-        assert_eq!(shown(&first), a);
+        assert_eq!(server_cert(&first), a);
 
         gateway.proxy.reload(with(&certificate("b"))).await.unwrap();
-        assert_eq!(shown(&client.connect(&gateway, "a.test").await.unwrap()), b);
+        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), b);
         let error = gateway.proxy.reload(with(&certificate("missing"))).await;
         assert!(matches!(error, Err(ReloadError::Tls(_))), "{error:?}");
         let second = client.connect(&gateway, "a.test").await.unwrap();
-        assert_eq!(shown(&second), b);
+        assert_eq!(server_cert(&second), b);
 
         gateway.proxy.reload(with("")).await.unwrap();
         let mut plain = gateway.connect().await;
         plain.send(GET).await;
         assert_eq!(plain.receive().await.status(), 200);
         gateway.proxy.reload(with(&certificate("a"))).await.unwrap();
-        assert_eq!(shown(&client.connect(&gateway, "a.test").await.unwrap()), a);
+        assert_eq!(server_cert(&client.connect(&gateway, "a.test").await.unwrap()), a);
 
         // What connections began with, they keep.
         plain.send(GET).await;
         assert_eq!(plain.receive().await.status(), 200);
-        for mut secure in [first, second] {
-            secure.send(GET).await;
-            assert_eq!(secure.receive().await.status(), 200);
+        for mut connect_tls in [first, second] {
+            connect_tls.send(GET).await;
+            assert_eq!(connect_tls.receive().await.status(), 200);
         }
     })
     .await;
@@ -435,16 +435,16 @@ async fn tls_that_comes_with_a_reload_holds_for_new_connections_and_open_ones_go
 
 /// As mounted secrets change: another file takes the name.
 pub(crate) fn replace(path: &Path, text: &str) {
-    let beside = path.with_extension("next");
-    std::fs::write(&beside, text).unwrap();
-    std::fs::rename(beside, path).unwrap();
+    let temporary = path.with_extension("next");
+    std::fs::write(&temporary, text).unwrap();
+    std::fs::rename(temporary, path).unwrap();
 }
 
 #[tokio::test]
 async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (gateway, upstream) = secured(&authority, ONE, "").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     // A handshake record that claims more than a record may hold, and one of an SSL 2 client.
     let oversized = b"\x16\x03\x01\xff\xff\x01\x00\x00\x00".to_vec();
     let ancient = b"\x80\x2e\x01\x03\x01\x00\x15\x00\x00\x00\x10".to_vec();
@@ -475,10 +475,10 @@ async fn what_is_no_tls_is_answered_with_an_alert_and_closed() {
 
 #[tokio::test]
 async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
     let bounds = "header_read_timeout: 300ms, connections_max: 1";
-    let (gateway, _upstream) = secured(&authority, ONE, bounds).await;
+    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, bounds).await;
     within(async {
         for (turn, begun) in ["", "\x16\x03\x01\x02\x00\x01\x00"].into_iter().enumerate() {
             let mut stalled = gateway.connect().await;
@@ -500,9 +500,9 @@ async fn a_handshake_that_never_ends_is_cut_off_and_frees_its_slot() {
 
 #[tokio::test]
 async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (gateway, _upstream) = secured(&authority, ONE, "header_read_timeout: 5m").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "header_read_timeout: 5m").await;
     let mut stalled = gateway.connect().await;
     stalled.send("\x16\x03\x01").await;
     eventually("one connection is open", async || {
@@ -510,7 +510,7 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
     })
     .await;
     within(async {
-        assert_eq!(gateway.proxy.stop(PATIENCE * 10).await, 0);
+        assert_eq!(gateway.proxy.stop(TEST_TIMEOUT * 10).await, 0);
         assert!(stalled.is_at_end().await);
     })
     .await;
@@ -518,15 +518,15 @@ async fn a_stop_does_not_wait_for_handshakes_that_never_end() {
 
 #[tokio::test]
 async fn sessions_are_resumed() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (gateway, _upstream) = secured(&authority, ONE, "").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     within(async {
-        for version in [OLDER, NEWEST] {
+        for version in [TLS12_ONLY, TLS13_ONLY] {
             let connector = authority.client().with_version(version).connector();
             let mut kinds = Vec::new();
             for _ in 0..4 {
-                let mut client = secure(&connector, &gateway, "a.test").await.unwrap();
+                let mut client = connect_tls(&connector, &gateway, "a.test").await.unwrap();
                 client.send(GET).await;
                 client.receive().await;
                 kinds.push(client.stream.get_ref().1.handshake_kind().unwrap());
@@ -544,9 +544,9 @@ async fn sessions_are_resumed() {
 
 #[tokio::test]
 async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    authority.place("b", &["b.test"]);
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    authority.install("b", &["b.test"]);
     std::fs::write(authority.path("empty.pem"), "").unwrap();
     std::fs::write(authority.path("big.pem"), vec![b'#'; (1 << 20) + 1]).unwrap();
     for (cert, key, expected) in [
@@ -565,14 +565,14 @@ async fn a_proxy_whose_certificates_cannot_be_used_does_not_start() {
         );
         let config = Config::from_yaml("test", &yaml).unwrap();
         let limiter = Limiter::new(Vec::new(), config.sync.mode, config.sync.significance, 64);
-        let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
+        let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
         let shared = ProxyShared::new(
             Arc::new(config),
             Arc::new(limiter),
             IdentityHasher::new([7; 16]),
             on_due,
         );
-        let error = Proxy::start(&Arc::new(shared), &opened())
+        let error = Proxy::start(&Arc::new(shared), &open_gate())
             .err()
             .unwrap()
             .to_string();

@@ -7,15 +7,15 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio_rustls::rustls::HandshakeKind;
 
-use super::tls::{Authority, GET, ONE, replace, secure, secured};
+use super::tls::{TestCa, GET, ONE_CERT, replace, connect_tls, tls_gateway};
 use crate::telemetry::metrics::labels::{ReloadOutcome, TransportFailure};
 use crate::tests::*;
 
 #[tokio::test]
 async fn http2_is_spoken_by_those_who_agreed_on_it() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (gateway, _upstream) = secured(&authority, ONE, "request_via: true").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (gateway, _upstream) = tls_gateway(&authority, ONE_CERT, "request_via: true").await;
     within(async {
         let client = authority.client().with_alpn(&["h2", "http/1.1"]);
         let client = client.connect(&gateway, "a.test").await.unwrap();
@@ -45,9 +45,9 @@ async fn http2_is_spoken_by_those_who_agreed_on_it() {
 
 #[tokio::test]
 async fn a_client_that_speaks_what_was_not_agreed_on_is_closed_unanswered() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (gateway, upstream) = secured(&authority, ONE, "").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (gateway, upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     within(async {
         for (agreed, spoken) in [
             ("h2", GET),
@@ -73,7 +73,7 @@ async fn a_client_that_speaks_what_was_not_agreed_on_is_closed_unanswered() {
 }
 
 /// The value of `X-Forwarded-Client-Cert` that the upstream saw, lines joined by `|`.
-fn told(seen: &Message) -> Option<String> {
+fn forwarded_cert(seen: &Message) -> Option<String> {
     let head = Message {
         head: seen.text().to_owned(),
         body: Vec::new(),
@@ -81,25 +81,25 @@ fn told(seen: &Message) -> Option<String> {
     head.field("x-forwarded-client-cert")
 }
 
-const CLAIM: &str =
+const FORGED_REQUEST: &str =
     "GET / HTTP/1.1\r\nHost: a\r\nX-Forwarded-Client-Cert: Hash=0;Subject=\"CN=admin\"\r\n\r\n";
 
 #[tokio::test]
 async fn a_required_certificate_is_checked_and_told_of() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let tls = format!("{ONE}, client_ca: FOLDER/ca.pem, forward_client_cert: true");
-    let (gateway, upstream) = secured(&authority, &tls, "").await;
-    let stranger = Authority::new();
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let tls = format!("{ONE_CERT}, client_ca: FOLDER/ca.pem, forward_client_cert: true");
+    let (gateway, upstream) = tls_gateway(&authority, &tls, "").await;
+    let stranger = TestCa::new();
     within(async {
         let client = authority.issue(&["client.test", "spiffe://weir.test/client"]);
         let connector = authority.client().with_identity(client).connector();
         for _ in 0..2 {
-            let mut client = secure(&connector, &gateway, "a.test").await.unwrap();
-            client.send(CLAIM).await;
-            let told = told(&client.receive().await).unwrap();
+            let mut client = connect_tls(&connector, &gateway, "a.test").await.unwrap();
+            client.send(FORGED_REQUEST).await;
+            let forwarded_cert = forwarded_cert(&client.receive().await).unwrap();
             let expected = ";Subject=\"CN=client.test\";DNS=client.test;URI=spiffe://weir.test/client";
-            assert!(told.starts_with("Hash=") && told.ends_with(expected), "{told}");
+            assert!(forwarded_cert.starts_with("Hash=") && forwarded_cert.ends_with(expected), "{forwarded_cert}");
             // A session that was resumed would not be checked against the authority again.
             assert_eq!(
                 client.stream.get_ref().1.handshake_kind(),
@@ -111,7 +111,7 @@ async fn a_required_certificate_is_checked_and_told_of() {
         for refused in [authority.client(), unknown] {
             // With TLS 1.3 a client learns only afterwards that it was refused.
             if let Ok(mut client) = refused.connect(&gateway, "a.test").await {
-                let _ = client.stream.write_all(CLAIM.as_bytes()).await;
+                let _ = client.stream.write_all(FORGED_REQUEST.as_bytes()).await;
                 assert!(client.is_at_end().await, "{:?}", client.unread);
             }
         }
@@ -124,12 +124,12 @@ async fn a_required_certificate_is_checked_and_told_of() {
 
 #[tokio::test]
 async fn an_optional_certificate_may_be_missing_but_not_wrong_and_nobody_can_claim_one() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let tls = format!("{ONE}, client_ca: FOLDER/ca.pem, client_auth: optional");
-    let (telling, _up) = secured(&authority, &format!("{tls}, forward_client_cert: true"), "").await;
-    let (silent, _up) = secured(&authority, &tls, "").await;
-    let stranger = Authority::new();
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let tls = format!("{ONE_CERT}, client_ca: FOLDER/ca.pem, client_auth: optional");
+    let (telling, _up) = tls_gateway(&authority, &format!("{tls}, forward_client_cert: true"), "").await;
+    let (silent, _up) = tls_gateway(&authority, &tls, "").await;
+    let stranger = TestCa::new();
     within(async {
         for (gateway, with_certificate, expected) in [
             (&telling, false, false),
@@ -142,14 +142,14 @@ async fn an_optional_certificate_may_be_missing_but_not_wrong_and_nobody_can_cla
                 client = client.with_identity(authority.issue(&["client.test"]));
             }
             let mut client = client.connect(gateway, "a.test").await.unwrap();
-            client.send(CLAIM).await;
-            let told = told(&client.receive().await);
-            assert_eq!(told.is_some(), expected, "{told:?}");
-            assert!(!told.unwrap_or_default().contains("admin"));
+            client.send(FORGED_REQUEST).await;
+            let forwarded_cert = forwarded_cert(&client.receive().await);
+            assert_eq!(forwarded_cert.is_some(), expected, "{forwarded_cert:?}");
+            assert!(!forwarded_cert.unwrap_or_default().contains("admin"));
         }
         let unknown = authority.client().with_identity(stranger.issue(&["client.test"]));
         if let Ok(mut client) = unknown.connect(&telling, "a.test").await {
-            let _ = client.stream.write_all(CLAIM.as_bytes()).await;
+            let _ = client.stream.write_all(FORGED_REQUEST.as_bytes()).await;
             assert!(client.is_at_end().await);
         }
     })
@@ -158,11 +158,11 @@ async fn an_optional_certificate_may_be_missing_but_not_wrong_and_nobody_can_cla
 
 #[tokio::test]
 async fn a_changed_authority_decides_about_new_connections() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let tls = format!("{ONE}, client_ca: FOLDER/ca.pem, forward_client_cert: true");
-    let (gateway, _upstream) = secured(&authority, &tls, "").await;
-    let next = Authority::new();
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let tls = format!("{ONE_CERT}, client_ca: FOLDER/ca.pem, forward_client_cert: true");
+    let (gateway, _upstream) = tls_gateway(&authority, &tls, "").await;
+    let next = TestCa::new();
     let before = authority.client().with_identity(authority.issue(&["before"]));
     let after = authority.client().with_identity(next.issue(&["after"]));
     let mut running = within(before.connect(&gateway, "a.test")).await.unwrap();
@@ -180,22 +180,22 @@ async fn a_changed_authority_decides_about_new_connections() {
     within(async {
         let mut client = after.connect(&gateway, "a.test").await.unwrap();
         client.send(GET).await;
-        assert!(told(&client.receive().await).unwrap().contains("CN=after"));
+        assert!(forwarded_cert(&client.receive().await).unwrap().contains("CN=after"));
         if let Ok(mut client) = before.connect(&gateway, "a.test").await {
             let _ = client.stream.write_all(GET.as_bytes()).await;
             assert!(client.is_at_end().await, "{:?}", client.unread);
         }
         running.send(GET).await;
-        assert!(told(&running.receive().await).unwrap().contains("CN=before"));
+        assert!(forwarded_cert(&running.receive().await).unwrap().contains("CN=before"));
     })
     .await;
 }
 
 #[tokio::test]
 async fn rules_select_and_count_by_the_name_in_the_certificate() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let tls = format!("{ONE}, client_ca: FOLDER/ca.pem")
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let tls = format!("{ONE_CERT}, client_ca: FOLDER/ca.pem")
         .replace("FOLDER", &authority.folder.path().display().to_string());
     let yaml = format!(
         "node_id: n1\nlisten: [{{address: '127.0.0.1:0', tls: {{{tls}}}}}]\nroutes: [{{name: a, respond: {{body: ok}}}}]\n\
@@ -214,9 +214,9 @@ async fn rules_select_and_count_by_the_name_in_the_certificate() {
             .client()
             .with_identity(authority.issue(names))
             .connector();
-        let mut client = secure(&connector, &gateway, "a.test").await.unwrap();
+        let mut client = connect_tls(&connector, &gateway, "a.test").await.unwrap();
         for status in expected {
-            client.send(CLAIM).await;
+            client.send(FORGED_REQUEST).await;
             assert_eq!(client.receive().await.status(), status, "{names:?}");
         }
     }

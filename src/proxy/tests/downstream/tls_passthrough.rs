@@ -1,6 +1,6 @@
 //! TLS passthrough, with a second gateway as the backend that terminates TLS.
 
-use super::tls::{Authority, GET, secure, secure_at, secured, shown};
+use super::tls::{TestCa, GET, connect_tls, connect_tls_at, tls_gateway, server_cert};
 use crate::tests::*;
 
 const OWN: &str = "certificates: [{cert: FOLDER/own.pem, key: FOLDER/own.key}]";
@@ -23,10 +23,10 @@ fn gateway(listener: &str, backend: SocketAddr, app: SocketAddr, more: &str) -> 
 
 #[tokio::test]
 async fn the_server_name_decides_who_terminates_tls() {
-    let authority = Authority::new();
-    let backend_certificate = authority.place("own", &["a.test", "denied.test"]);
-    let front_certificate = authority.place("front", &["b.test", "denied.test"]);
-    let (backend, app) = secured(&authority, OWN, "").await;
+    let authority = TestCa::new();
+    let backend_certificate = authority.install("own", &["a.test", "denied.test"]);
+    let front_certificate = authority.install("front", &["b.test", "denied.test"]);
+    let (backend, app) = tls_gateway(&authority, OWN, "").await;
     let folder = authority.folder.path().display().to_string();
     let tls = OWN.replace("own", "front").replace("FOLDER", &folder);
     let front = gateway(&format!("tls: {{{tls}}}"), backend.address(), app.address, "");
@@ -37,26 +37,26 @@ async fn the_server_name_decides_who_terminates_tls() {
         ("a.test", &backend_certificate),
         ("b.test", &front_certificate),
     ] {
-        let mut client = within(secure(&connector, &front, host)).await.unwrap();
-        assert_eq!(shown(&client), *expected, "{host}");
+        let mut client = within(connect_tls(&connector, &front, host)).await.unwrap();
+        assert_eq!(server_cert(&client), *expected, "{host}");
         client.send(&GET.replace("a.test", host)).await;
         assert_eq!(within(client.receive()).await.status(), 200, "{host}");
     }
-    assert!(within(secure(&connector, &front, "denied.test")).await.is_err());
+    assert!(within(connect_tls(&connector, &front, "denied.test")).await.is_err());
 }
 
 #[tokio::test]
 async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle_connections() {
-    let authority = Authority::new();
-    authority.place("own", &["a.test", "b.test"]);
-    let (backend, app) = secured(&authority, OWN, "").await;
+    let authority = TestCa::new();
+    authority.install("own", &["a.test", "b.test"]);
+    let (backend, app) = tls_gateway(&authority, OWN, "").await;
     let front = gateway("", backend.address(), app.address, "proxy: {tunnel_timeout: 1s}");
     let address = front.address();
-    let dribbler = Upstream::play(move |mut client, _| async move {
+    let dribbler = Upstream::spawn(move |mut client, _| async move {
         let mut server = TcpStream::connect(address).await.unwrap();
         server.set_nodelay(true).unwrap();
         for length in [1, 3, 40] {
-            server.write_all(&client.exactly(length).await).await.unwrap();
+            server.write_all(&client.read_exact(length).await).await.unwrap();
             tokio::task::yield_now().await;
         }
         server.write_all(&client.unread).await.unwrap();
@@ -64,12 +64,12 @@ async fn a_listener_without_certificates_relays_a_fragmented_hello_and_ends_idle
     })
     .await;
     let connector = authority.client().connector();
-    let mut client = within(secure_at(&connector, dribbler.address, "a.test"))
+    let mut client = within(connect_tls_at(&connector, dribbler.address, "a.test"))
         .await
         .unwrap();
     client.send(GET).await;
     assert_eq!(within(client.receive()).await.status(), 200);
     assert!(within(client.is_at_end()).await);
-    assert!(within(secure(&connector, &front, "b.test")).await.is_err());
-    assert_eq!(front.ask(&GET.replace("a.test", "b.test")).await.status(), 200);
+    assert!(within(connect_tls(&connector, &front, "b.test")).await.is_err());
+    assert_eq!(front.send(&GET.replace("a.test", "b.test")).await.status(), 200);
 }

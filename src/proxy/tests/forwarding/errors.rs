@@ -7,7 +7,7 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 #[tokio::test]
 async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(
         upstream.address,
         "routes:\n  - name: api\n    path_prefix: /api\n    upstream: up\n",
@@ -62,7 +62,7 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
     ];
     within(async {
         for (request, status, message) in table {
-            let response = gateway.ask(request).await;
+            let response = gateway.send(request).await;
             assert_eq!(response.status(), *status, "{request}");
             let body = response.json();
             assert_eq!(body["message"], *message, "{request}");
@@ -74,7 +74,7 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
             assert_eq!(response.field("via").as_deref(), Some("1.1 weir"));
         }
         let allowed = gateway
-            .ask("TRACE / HTTP/1.1\r\nHost: a\r\n\r\n")
+            .send("TRACE / HTTP/1.1\r\nHost: a\r\n\r\n")
             .await
             .field("allow");
         assert!(allowed.unwrap().starts_with("GET, HEAD, POST"));
@@ -85,7 +85,7 @@ async fn malformed_and_unwanted_requests_are_refused_before_the_upstream() {
 
 #[tokio::test]
 async fn a_request_with_two_lengths_cannot_smuggle_another() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut client = gateway.connect().await;
@@ -111,7 +111,7 @@ async fn a_request_with_two_lengths_cannot_smuggle_another() {
 
 #[tokio::test]
 async fn heads_over_the_bounds_are_refused() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     let many: String = (0..101).map(|n| format!("X-{n}: 1\r\n")).collect();
     let large = "x".repeat(70 * 1024);
@@ -130,7 +130,7 @@ async fn heads_over_the_bounds_are_refused() {
 
 #[tokio::test]
 async fn a_client_that_never_finishes_its_head_is_closed() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start_with(
         &format!(
             "proxy:\n  header_read_timeout: 200ms\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
@@ -157,15 +157,15 @@ async fn a_client_that_never_finishes_its_head_is_closed() {
 #[tokio::test]
 async fn each_failure_of_an_upstream_has_its_status() {
     // A port that was free a moment ago refuses.
-    let refusing = refusing().await;
-    let hangup = Upstream::play(|mut peer, _| async move { drop(peer.head().await) }).await;
-    let garbage = Upstream::play(|mut peer, _| async move {
+    let refusing = closed_address().await;
+    let hangup = Upstream::spawn(|mut peer, _| async move { drop(peer.head().await) }).await;
+    let garbage = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("SSH-2.0-OpenSSH_9.2\r\n\r\n").await;
     })
     .await;
-    let silent = Upstream::play(|mut peer, _| async move { while peer.fill().await {} }).await;
-    let strange = Upstream::play(|mut peer, _| async move {
+    let silent = Upstream::spawn(|mut peer, _| async move { while peer.fill().await {} }).await;
+    let strange = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n")
             .await;
@@ -193,7 +193,7 @@ async fn each_failure_of_an_upstream_has_its_status() {
             "upstreams:\n  - name: up\n    targets: [http://{target}]\n    response_timeout: 300ms\n"
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-        let response = within(gateway.ask("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
+        let response = within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/plain\r\n\r\n")).await;
         assert_eq!(
             (response.status(), response.text().lines().next()),
             (status, Some(message)),
@@ -210,14 +210,14 @@ async fn each_failure_of_an_upstream_has_its_status() {
 
 #[tokio::test]
 async fn a_target_that_refuses_is_passed_over() {
-    let refusing = refusing().await;
-    let upstream = Upstream::mirror().await;
+    let refusing = closed_address().await;
+    let upstream = Upstream::echo().await;
     let targets = format!("[http://{refusing}, http://{}]", upstream.address);
     let yaml = format!("upstreams:\n  - name: up\n    targets: {targets}\n");
     let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     within(async {
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
     })
     .await;
@@ -225,7 +225,7 @@ async fn a_target_that_refuses_is_passed_over() {
 
 #[tokio::test]
 async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf")
             .await;
@@ -236,7 +236,7 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
         let mut client = gateway.connect().await;
         client.send(GET).await;
         client.head().await.unwrap();
-        assert_eq!(client.exactly(4).await, b"half");
+        assert_eq!(client.read_exact(4).await, b"half");
         assert!(client.is_at_end().await);
     })
     .await;
@@ -250,7 +250,7 @@ async fn a_response_that_breaks_off_breaks_off_for_the_client_too() {
 /// An upstream that answers one request per connection, and closes at the second without a word: what
 /// an idle timeout looks like when a request crosses it.
 async fn closes_at_the_second_request() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok").await;
         peer.head().await;
@@ -293,7 +293,7 @@ async fn a_post_is_never_sent_twice() {
 #[tokio::test]
 async fn a_client_that_leaves_frees_its_upstream_connection() {
     let (left, mut leaves) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let left = left.clone();
         async move {
             peer.head().await;
@@ -316,7 +316,7 @@ async fn a_client_that_leaves_frees_its_upstream_connection() {
 
 #[tokio::test]
 async fn a_request_whose_client_goes_away_is_counted_with_its_route() {
-    let upstream = Upstream::play(|mut peer, _| async move { while peer.fill().await {} }).await;
+    let upstream = Upstream::spawn(|mut peer, _| async move { while peer.fill().await {} }).await;
     let gateway = Gateway::start(upstream.address, "routes: [{name: slow, upstream: up}]\n");
     let mut client = gateway.connect().await;
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
@@ -329,7 +329,7 @@ async fn a_request_whose_client_goes_away_is_counted_with_its_route() {
 
 #[tokio::test]
 async fn a_request_with_a_body_that_finds_no_server_closes_its_connection_and_says_so() {
-    let gateway = Gateway::start(refusing().await, "");
+    let gateway = Gateway::start(closed_address().await, "");
     within(async {
         let mut client = gateway.connect().await;
         client

@@ -5,7 +5,7 @@ use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full};
 
 use crate::telemetry::metrics::labels::RefusalReason;
-use crate::tests::access_log::{logged, next};
+use crate::tests::access_log::{with_access_log, next};
 use crate::tests::*;
 
 /// Status code of HTTP, the header block, and whether that is all.
@@ -16,17 +16,17 @@ async fn call(gateway: &Gateway, path: &str, content_type: &str) -> (u16, Header
         .header("te", "trailers")
         .body(Full::new(Bytes::from("\0\0\0\0\0")));
     let (head, body) = sender.send_request(request.unwrap()).await.unwrap().into_parts();
-    let is_all = body.is_end_stream();
-    assert_eq!(is_all, body.collect().await.unwrap().to_bytes().is_empty());
-    (head.status.as_u16(), head.headers, is_all)
+    let is_complete = body.is_end_stream();
+    assert_eq!(is_complete, body.collect().await.unwrap().to_bytes().is_empty());
+    (head.status.as_u16(), head.headers, is_complete)
 }
 
 #[tokio::test]
 async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stands_for() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let more =
         "routes: [{name: api, path_prefix: /a, upstream: up}]\nrules: [{name: few, windows: [1/year]}]\n";
-    let (gateway, lines) = logged(upstream.address, more);
+    let (gateway, lines) = with_access_log(upstream.address, more);
     within(async {
         let (status, headers, is_all) = call(&gateway, "/a", "application/grpc").await;
         assert_eq!(
@@ -81,7 +81,7 @@ async fn a_grpc_client_is_refused_by_a_grpc_status_and_counted_by_what_that_stan
 
 #[tokio::test]
 async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let own = "denied: {headers: {grpc-retry-pushback-ms: '7', x-should-retry: 'true'}}";
     for (rule, pushback, should_retry) in [
         ("rate: 1/60s".to_owned(), Some(30_000..=60_000), None),
@@ -90,7 +90,7 @@ async fn a_denial_tells_client_libraries_whether_and_when_to_retry() {
         ("rate: 1/30d, headers: none".to_owned(), None, None),
     ] {
         let gateway = Gateway::start(upstream.address, &format!("rules: [{{name: r, {rule}}}]"));
-        let ask = || within(gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
+        let ask = || within(gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n"));
         assert_eq!(ask().await.field("x-should-retry"), None);
         assert_eq!(
             ask().await.field("x-should-retry").as_deref(),

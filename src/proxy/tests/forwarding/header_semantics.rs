@@ -10,7 +10,7 @@ const DATE: &str = "Sun, 06 Nov 1994 08:49:37 GMT";
 
 /// Answers with the fields that the path names, and the status.
 async fn upstream() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let path = request.head.split(' ').nth(1).unwrap();
             let (status, fields) = match path {
@@ -95,11 +95,11 @@ async fn every_response_has_a_date_and_one_that_has_it_keeps_it() {
 
 #[tokio::test]
 async fn an_options_goes_no_further_than_it_may() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     let ask = async |method, hops| {
         let request = format!("{method} /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
-        gateway.ask(&request).await
+        gateway.send(&request).await
     };
     within(async {
         let last = ask("OPTIONS", 0).await;

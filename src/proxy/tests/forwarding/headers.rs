@@ -7,7 +7,7 @@ use http_body_util::{BodyExt, Empty, Full};
 use crate::tests::*;
 
 /// The head that a mirroring upstream saw.
-fn seen(response: &Message) -> Message {
+fn echoed_head(response: &Message) -> Message {
     Message {
         head: response.text().to_owned(),
         body: Vec::new(),
@@ -16,7 +16,7 @@ fn seen(response: &Message) -> Message {
 
 #[tokio::test]
 async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_know_of_one() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     within(async {
         for (proxy, sent, expected) in [
             ("", "", None),
@@ -29,9 +29,9 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
             );
             let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n{sent}\r\n");
-            let response = gateway.ask(&request).await;
-            assert_eq!(seen(&response).field("via").as_deref(), expected, "{proxy}{sent}");
-            assert_eq!(seen(&response).field("accept-encoding").as_deref(), Some("gzip"));
+            let response = gateway.send(&request).await;
+            assert_eq!(echoed_head(&response).field("via").as_deref(), expected, "{proxy}{sent}");
+            assert_eq!(echoed_head(&response).field("accept-encoding").as_deref(), Some("gzip"));
             assert_eq!(response.field("via").as_deref(), Some("1.1 weir"));
         }
     })
@@ -40,7 +40,7 @@ async fn an_upstream_compresses_as_it_would_without_a_gateway_unless_it_is_to_kn
 
 #[tokio::test]
 async fn a_request_without_content_says_so_where_its_method_wants_some() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
@@ -52,7 +52,7 @@ async fn a_request_without_content_says_so_where_its_method_wants_some() {
             (Method::DELETE, None),
         ] {
             let line = format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\n");
-            let over_http1 = seen(&gateway.ask(&line).await).field("content-length");
+            let over_http1 = echoed_head(&gateway.send(&line).await).field("content-length");
             let request = Request::builder().method(&method).uri("http://a/");
             let response = sender.send_request(request.body(Empty::new()).unwrap()).await;
             let body = response.unwrap().into_body().collect().await.unwrap().to_bytes();
@@ -74,7 +74,7 @@ async fn a_request_without_content_says_so_where_its_method_wants_some() {
 
 #[tokio::test]
 async fn a_response_ends_with_all_of_its_trailers_that_may_be_some() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let more = if request.head.contains("/more") {
                 "ETag: \"1\"\r\nServer-Timing: a\r\nConnection: close\r\nServer-Timing: b\r\n"
@@ -116,7 +116,7 @@ async fn a_response_ends_with_all_of_its_trailers_that_may_be_some() {
 
 #[tokio::test]
 async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 3/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
     within(async {
@@ -127,7 +127,7 @@ async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
             ("/ocsp//MEIw/BgUr+A==", 429),
         ] {
             let response = gateway
-                .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{path}");
             if status == 200 {
@@ -141,7 +141,7 @@ async fn a_path_goes_upstream_as_it_was_written_and_dodges_no_limit() {
 
 #[tokio::test]
 async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "proxy:\n  trusted_proxies: [127.0.0.1]\nupstreams: [{{name: up, targets: ['http://{}']}}]\n\
          routes:\n  - {{name: plain, scheme: http, redirect: {{scheme: https}}}}\n  \
@@ -154,12 +154,12 @@ async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
             let fields =
                 format!("X-Forwarded-Proto: {proto}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n");
             let response = gateway
-                .ask(&format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
+                .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{proto}");
             if status == 200 {
                 assert_eq!(
-                    seen(&response).field("x-forwarded-proto").as_deref(),
+                    echoed_head(&response).field("x-forwarded-proto").as_deref(),
                     Some("https")
                 );
             }
@@ -170,22 +170,22 @@ async fn a_websocket_that_a_trusted_proxy_took_by_tls_came_by_https() {
 
 #[tokio::test]
 async fn an_options_request_goes_no_further_than_it_may() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let ask = |hops: u32| format!("OPTIONS /a HTTP/1.1\r\nHost: a\r\nMax-Forwards: {hops}\r\n\r\n");
-        let last = gateway.ask(&ask(0)).await;
+        let last = gateway.send(&ask(0)).await;
         assert!(last.status() == 200 && last.field("allow").is_some());
         assert_eq!(upstream.connections(), 0);
-        let response = gateway.ask(&ask(3)).await;
-        assert_eq!(seen(&response).field("max-forwards").as_deref(), Some("2"));
+        let response = gateway.send(&ask(3)).await;
+        assert_eq!(echoed_head(&response).field("max-forwards").as_deref(), Some("2"));
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let protocol = if request.head.contains("/tls") {
                 "TLS/1.0"
@@ -201,7 +201,7 @@ async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
     within(async {
         for (path, expected) in [("/", Some("websocket")), ("/tls", None)] {
             let response = gateway
-                .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), 426);
             assert_eq!(response.field("upgrade").as_deref(), expected);
@@ -218,7 +218,7 @@ async fn a_client_is_told_to_which_protocol_a_server_wants_it_to_switch() {
 
 #[tokio::test]
 async fn a_response_that_never_has_content_has_no_length() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.head().await.is_some() {
             peer.send("HTTP/1.1 204 No Content\r\nContent-Length: 0\r\n\r\n")
                 .await;
@@ -226,6 +226,6 @@ async fn a_response_that_never_has_content_has_no_length() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    let response = within(gateway.ask("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let response = within(gateway.send("DELETE / HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!((response.status(), response.field("content-length")), (204, None));
 }

@@ -10,7 +10,7 @@ use http::Request;
 use crate::tests::*;
 
 /// Begins a POST to `path` whose body waits for leave.
-async fn ask(gateway: &Gateway, path: &str) -> (ResponseFuture, SendStream<Bytes>) {
+async fn start_post(gateway: &Gateway, path: &str) -> (ResponseFuture, SendStream<Bytes>) {
     let stream = TcpStream::connect(gateway.address()).await.unwrap();
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);
@@ -28,8 +28,8 @@ async fn interim(response: &mut ResponseFuture) -> Option<u16> {
 
 #[tokio::test]
 async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_then() {
-    let upstream = Upstream::mirror().await;
-    let nobody = refusing().await;
+    let upstream = Upstream::echo().await;
+    let nobody = closed_address().await;
     let gateway = Gateway::start_with(
         &format!(
             "upstreams:\n- {{name: up, targets: [http://{}]}}\n- {{name: gone, targets: [http://{nobody}]}}\n\
@@ -40,7 +40,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     within(async {
-        let (mut response, mut body) = ask(&gateway, "/").await;
+        let (mut response, mut body) = start_post(&gateway, "/").await;
         assert_eq!(interim(&mut response).await, Some(100));
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
         let mut response = response.await.unwrap();
@@ -48,7 +48,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
         let mirrored = response.body_mut().data().await.unwrap().unwrap();
         assert!(mirrored.ends_with(b"\r\n\r\nhello"), "{mirrored:?}");
         for (path, status) in [("/gone", 502), ("/", 429)] {
-            let (mut response, _body) = ask(&gateway, path).await;
+            let (mut response, _body) = start_post(&gateway, path).await;
             assert_eq!(interim(&mut response).await, None, "{path}");
             assert_eq!(response.await.unwrap().status(), status);
         }
@@ -58,7 +58,7 @@ async fn a_client_is_told_to_go_on_once_its_upstream_takes_the_body_and_only_the
 
 #[tokio::test]
 async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_without_end() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         let hint = "HTTP/1.1 103 Early Hints\r\nLink: </a.css>; rel=preload\r\nConnection: x-hop\r\nX-Hop: 1\r\n\r\n";
         peer.send(&hint.repeat(100)).await;
@@ -67,7 +67,7 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
     .await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
-        let (mut response, mut body) = ask(&gateway, "/").await;
+        let (mut response, mut body) = start_post(&gateway, "/").await;
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
         let hint = poll_fn(|cx| response.poll_informational(cx))
             .await
@@ -88,7 +88,7 @@ async fn hints_of_an_upstream_reach_the_client_before_the_response_and_not_witho
 
 #[tokio::test]
 async fn an_empty_http1_upload_gets_its_100_whether_it_is_admitted_or_denied() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "rules: [{name: r, windows: 1/year}]");
     let mut client = gateway.connect().await;
     for status in [200, 429] {

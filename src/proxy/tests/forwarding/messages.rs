@@ -11,12 +11,12 @@ use crate::tests::*;
 
 #[tokio::test]
 async fn a_request_and_its_response_pass_without_what_concerns_one_connection() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     let request = "POST /a/b?c=d HTTP/1.1\r\nHost: shop.test:8080\r\nConnection: X-Drop, keep-alive\r\n\
         X-Drop: 1\r\nTE: gzip\r\nKeep-Alive: 5\r\nX-Forwarded-For: 203.0.113.1\r\nX-Request-Id: forged\r\n\
         X-Keep: 2\r\nContent-Length: 5\r\n\r\nhello";
-    let response = within(gateway.ask(request)).await;
+    let response = within(gateway.send(request)).await;
 
     let (head, body) = response.text().split_once("\r\n\r\n").unwrap();
     let seen = Message {
@@ -55,7 +55,7 @@ async fn a_request_and_its_response_pass_without_what_concerns_one_connection() 
 
 #[tokio::test]
 async fn requests_one_after_the_other_share_both_connections() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut client = gateway.connect().await;
@@ -88,7 +88,7 @@ async fn requests_one_after_the_other_share_both_connections() {
 
 #[tokio::test]
 async fn routes_choose_by_host_and_prefix_and_may_strip_it() {
-    let (plain, api) = (Upstream::mirror().await, Upstream::mirror().await);
+    let (plain, api) = (Upstream::echo().await, Upstream::echo().await);
     let yaml = format!(
         "upstreams:\n  - name: plain\n    targets: [http://{}]\n  - name: api\n    targets: [http://{}/v1]\n\
          routes:\n  - name: all\n    upstream: plain\n  - name: api\n    hosts: [api.test]\n    \
@@ -99,7 +99,7 @@ async fn routes_choose_by_host_and_prefix_and_may_strip_it() {
     let asked = async |host: &str, path: &str| {
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         gateway
-            .ask(&request)
+            .send(&request)
             .await
             .text()
             .lines()
@@ -129,7 +129,7 @@ async fn routes_choose_by_host_and_prefix_and_may_strip_it() {
 #[tokio::test]
 async fn a_request_body_streams_before_it_ends_and_a_response_body_too() {
     let (heard, mut hears) = mpsc::unbounded_channel();
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let heard = heard.clone();
         async move {
             peer.head().await.unwrap();
@@ -171,7 +171,7 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
     const BODY: usize = 64 * 1024 * 1024;
     let sent = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&sent);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
             peer.head().await.unwrap();
@@ -210,21 +210,21 @@ async fn a_client_that_does_not_read_stops_the_upstream_from_sending() {
 }
 
 /// A client that takes trailers gets `hi`, and `x-sum: 42` after it.
-pub(crate) async fn takes_trailers(gateway: &Gateway) {
+pub(crate) async fn assert_trailers(gateway: &Gateway) {
     within(async {
         let mut client = gateway.connect().await;
         client
             .send("GET / HTTP/1.1\r\nHost: a\r\nTE: trailers\r\nConnection: TE\r\n\r\n")
             .await;
         assert_eq!(client.receive().await.text(), "hi");
-        assert_eq!(client.until("\r\n\r\n").await.unwrap(), "x-sum: 42\r\n\r\n");
+        assert_eq!(client.read_until("\r\n\r\n").await.unwrap(), "x-sum: 42\r\n\r\n");
     })
     .await;
 }
 
 #[tokio::test]
 async fn trailers_pass_when_the_client_takes_them() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         let request = peer.head().await.unwrap();
         assert_eq!(request.field("te").as_deref(), Some("trailers"));
         peer.send("HTTP/1.1 200 OK\r\nTrailer: x-sum\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -234,12 +234,12 @@ async fn trailers_pass_when_the_client_takes_them() {
     })
     .await;
     let gateway = Gateway::start(upstream.address, "");
-    takes_trailers(&gateway).await;
+    assert_trailers(&gateway).await;
 }
 
 #[tokio::test]
 async fn http2_with_prior_knowledge_carries_many_requests_at_once() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let sender = gateway.connect_http2().await;
@@ -268,12 +268,12 @@ async fn http2_with_prior_knowledge_carries_many_requests_at_once() {
 
 #[tokio::test]
 async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_limits() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         let request = peer.head().await.unwrap();
         let body = request
             .field("content-length")
             .map_or(0, |length| length.parse().unwrap());
-        peer.exactly(body).await;
+        peer.read_exact(body).await;
         let Some(wanted) = request.field("upgrade") else {
             return peer
                 .send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 5\r\n\r\nplain")
@@ -316,7 +316,7 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
             assert_eq!(answer.field("upgrade").as_deref(), Some(tunnel.1));
             assert_eq!(answer.field("sec-websocket-accept").as_deref(), Some("yes"));
             client.send("over and out").await;
-            assert_eq!(client.exactly(12).await, b"OVER AND OUT");
+            assert_eq!(client.read_exact(12).await, b"OVER AND OUT");
             // The answer to a request that came before it in the same packet says nothing of the tunnel.
             let mut client = gateway.connect().await;
             let before = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -324,10 +324,10 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
             assert_eq!(client.receive().await.text(), "plain");
             assert_eq!(client.head().await.unwrap().status(), 101, "{tunnel:?}");
             client.send("still here").await;
-            assert_eq!(client.exactly(10).await, b"STILL HERE");
+            assert_eq!(client.read_exact(10).await, b"STILL HERE");
         }
         for other in others {
-            assert_eq!(gateway.ask(&ask(other)).await.text(), "plain", "{other:?}");
+            assert_eq!(gateway.send(&ask(other)).await.text(), "plain", "{other:?}");
         }
     })
     .await;
@@ -335,14 +335,14 @@ async fn an_upgrade_becomes_a_tunnel_unless_it_would_carry_requests_past_the_lim
 
 #[tokio::test]
 async fn a_body_of_unknown_length_arrives_whatever_its_method_and_whatever_came_before() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let mut body = Vec::new();
             if request.field("transfer-encoding").is_some() {
                 while let Some(chunk) = peer.chunk().await {
                     body.extend(chunk);
                 }
-                peer.exactly(2).await;
+                peer.read_exact(2).await;
             }
             let version = if request.head.contains("/old") {
                 "1.0"
@@ -378,7 +378,7 @@ async fn a_body_of_unknown_length_arrives_whatever_its_method_and_whatever_came_
 
 #[tokio::test]
 async fn a_response_with_trailers_gives_its_connection_back() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.head().await.is_some() {
             let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTrailer: X-End\r\n\r\n";
             peer.send(&format!("{head}2\r\nhi\r\n0\r\nX-End: 1\r\n\r\n"))
@@ -390,7 +390,7 @@ async fn a_response_with_trailers_gives_its_connection_back() {
     within(async {
         for _ in 0..5 {
             assert_eq!(
-                gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.text(),
+                gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.text(),
                 "hi"
             );
         }
@@ -401,7 +401,7 @@ async fn a_response_with_trailers_gives_its_connection_back() {
 
 #[tokio::test]
 async fn http_1_0_is_spoken_on_both_sides() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.0 200 OK\r\nX-Old: yes\r\n\r\nuntil the end")
             .await;
@@ -427,7 +427,7 @@ async fn http_1_0_is_spoken_on_both_sides() {
             let body = if version == "1.1" {
                 client.chunk().await.unwrap()
             } else {
-                client.exactly(13).await
+                client.read_exact(13).await
             };
             assert_eq!(body, b"until the end");
         }
@@ -437,7 +437,7 @@ async fn http_1_0_is_spoken_on_both_sides() {
 
 #[tokio::test]
 async fn a_body_is_asked_for_with_100_continue() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut client = gateway.connect().await;
@@ -488,7 +488,7 @@ async fn the_response_of_a_real_server_keeps_its_date_and_its_length() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         for _ in 0..20 {
@@ -507,7 +507,7 @@ async fn the_last_response_of_a_connection_arrives_together_with_its_end() {
 
 #[tokio::test]
 async fn the_request_id_of_an_upstream_reaches_the_client_unless_it_is_an_echo() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let echo = request
                 .field("x-request-id")
@@ -520,7 +520,7 @@ async fn the_request_id_of_an_upstream_reaches_the_client_unless_it_is_an_echo()
     .await;
     let gateway = Gateway::start(upstream.address, "");
     for (path, expected) in [("/", Some("req_1")), ("/echo", None)] {
-        let response = within(gateway.ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
+        let response = within(gateway.send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))).await;
         assert_eq!(response.field("x-weir-upstream-request-id").as_deref(), expected);
         assert!(!response.field("x-request-id").unwrap().contains("req_1"));
     }

@@ -26,7 +26,7 @@ async fn upload(gateway: &Gateway, head: &str) -> Message {
 
 #[tokio::test]
 async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         // What comes for `/small` is too large before it is answered.
         if peer
             .head()
@@ -64,7 +64,7 @@ async fn whoever_reads_only_after_a_large_upload_gets_the_answer() {
 
 #[tokio::test]
 async fn whoever_uploads_for_ever_is_cut_off() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "proxy:\n  discard_timeout: 200ms\nupstreams: [{{name: up, targets: [http://{}]}}]\n",
         upstream.address
@@ -82,7 +82,7 @@ async fn whoever_uploads_for_ever_is_cut_off() {
 
 #[tokio::test]
 async fn a_stop_does_not_wait_for_clients_that_were_refused() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut http1 = gateway.connect().await;
@@ -112,7 +112,7 @@ async fn a_stop_does_not_wait_for_clients_that_were_refused() {
             }
         };
         tokio::select! {
-            cut_off = gateway.proxy.stop(PATIENCE / 2) => assert_eq!(cut_off, 0),
+            cut_off = gateway.proxy.stop(TEST_TIMEOUT / 2) => assert_eq!(cut_off, 0),
             () = uploads => {}
         }
     })
@@ -120,8 +120,8 @@ async fn a_stop_does_not_wait_for_clients_that_were_refused() {
 }
 
 #[tokio::test]
-async fn who_ends_an_upload_short_of_its_length_for_a_refusal_gets_all_of_that() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+async fn a_client_that_truncates_a_rejected_upload_gets_the_whole_response() {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\n")
             .await;

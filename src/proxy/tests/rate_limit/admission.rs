@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use weir_kong::{Policies, convert};
+use weir_kong::{PolicyMapping, convert};
 
 use crate::tests::*;
 
@@ -17,7 +17,7 @@ fn two_per_year(by: &str) -> String {
 async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upstream() {
     let asked = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&asked);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
             while peer.head().await.is_some() {
@@ -38,7 +38,7 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
     );
     within(async {
         for remaining in ["1", "0"] {
-            let response = gateway.ask(GET).await;
+            let response = gateway.send(GET).await;
             assert_eq!(response.status(), 200);
             assert_eq!(response.field("x-ratelimit-limit-year").as_deref(), Some("2"));
             assert_eq!(
@@ -48,7 +48,7 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
             assert_eq!(response.field("retry-after"), None);
             assert_eq!(response.field("x-weir-node").as_deref(), Some("n1"));
         }
-        let denied = gateway.ask(GET).await;
+        let denied = gateway.send(GET).await;
         assert_eq!(denied.status(), 429);
         assert_eq!(denied.json()["message"], "API rate limit exceeded");
         assert_eq!(denied.field("x-ratelimit-remaining-year").as_deref(), Some("0"));
@@ -56,7 +56,7 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
         let window = denied.field("x-weir-window").unwrap().parse::<u64>().unwrap();
         assert!(window > 0 && denied.field("x-weir-node").is_some());
         let html = gateway
-            .ask("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
+            .send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
             .await;
         assert!(html.text().contains("<h1>API rate limit exceeded</h1>"));
     })
@@ -68,8 +68,8 @@ async fn the_request_over_the_limit_is_denied_in_kongs_words_and_never_goes_upst
 
 #[tokio::test]
 async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidden() {
-    let refusing = refusing().await;
-    let response = within(Gateway::start(refusing, &two_per_year("all")).ask(GET)).await;
+    let refusing = closed_address().await;
+    let response = within(Gateway::start(refusing, &two_per_year("all")).send(GET)).await;
     assert_eq!(response.status(), 502);
     assert_eq!(response.field("ratelimit-remaining").as_deref(), Some("1"));
 
@@ -77,7 +77,7 @@ async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidde
     let gateway = Gateway::start(refusing, &hidden);
     within(async {
         for status in [502, 502, 429] {
-            let response = gateway.ask(GET).await;
+            let response = gateway.send(GET).await;
             assert_eq!(response.status(), status);
             let shown = ["ratelimit-limit", "x-ratelimit-limit-year", "retry-after"];
             assert!(
@@ -92,12 +92,12 @@ async fn a_failed_upstream_does_not_hide_the_limits_and_hidden_limits_stay_hidde
 
 #[tokio::test]
 async fn each_rule_counts_by_what_it_names() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let ask = |fields: &str, path: &str| format!("GET {path} HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
     let statuses = async |gateway: &Gateway, requests: &[String]| {
         let mut statuses = Vec::new();
         for request in requests {
-            statuses.push(gateway.ask(request).await.status());
+            statuses.push(gateway.send(request).await.status());
         }
         statuses
     };
@@ -132,7 +132,7 @@ async fn each_rule_counts_by_what_it_names() {
 
 #[tokio::test]
 async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule_that_says_so() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let address = upstream.address;
     let traffic = format!(
         "proxy:\n  trusted_proxies: [127.0.0.0/8]\nupstreams:\n  - {{name: one, targets: ['http://{address}']}}\n\
@@ -161,7 +161,7 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
         let ask = async |(method, path, client): (&str, &str, u8)| {
             let head = format!("{method} {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n");
             let client = format!("X-Forwarded-For: 203.0.113.{client}\r\n\r\n");
-            within(gateway.ask(&format!("{head}{client}"))).await.status()
+            within(gateway.send(&format!("{head}{client}"))).await.status()
         };
         assert_eq!(ask(("GET", "/a", 1)).await, 200, "{by}");
         for (other, expected) in others.into_iter().zip(expected) {
@@ -172,7 +172,7 @@ async fn clients_methods_routes_and_upstreams_are_counted_apart_only_by_the_rule
 
 #[tokio::test]
 async fn a_rule_of_one_route_leaves_the_others_alone() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes =
         "routes:\n  - name: all\n    upstream: up\n  - name: p\n    path_prefix: /p\n    upstream: up\n";
     let gateway = Gateway::start(
@@ -182,7 +182,7 @@ async fn a_rule_of_one_route_leaves_the_others_alone() {
     within(async {
         for (path, status) in [("/p/1", 200), ("/p/2", 200), ("/p/3", 429), ("/q", 200)] {
             let response = gateway
-                .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+                .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(
                 (response.status(), response.field("ratelimit-limit").is_some()),
@@ -197,7 +197,7 @@ async fn a_rule_of_one_route_leaves_the_others_alone() {
 async fn peers_are_told_before_the_upstream_is_asked() {
     let order = Arc::new(Mutex::new(Vec::new()));
     let (announced, asked) = (Arc::clone(&order), Arc::clone(&order));
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let asked = Arc::clone(&asked);
         async move {
             peer.head().await;
@@ -210,12 +210,12 @@ async fn peers_are_told_before_the_upstream_is_asked() {
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
     );
-    let on_due: OnDue = Arc::new(move || {
+    let on_due: GossipWaker = Arc::new(move || {
         announced.lock().unwrap().push("announced");
         Box::pin(std::future::ready(()))
     });
     let gateway = Gateway::start_with(&format!("{up}{}", two_per_year("ip")), on_due);
-    assert_eq!(within(gateway.ask(GET)).await.status(), 200);
+    assert_eq!(within(gateway.send(GET)).await.status(), 200);
     assert_eq!(*order.lock().unwrap(), ["announced", "asked"]);
 }
 
@@ -223,12 +223,12 @@ async fn peers_are_told_before_the_upstream_is_asked() {
 async fn names_of_header_fields_are_written_as_kong_writes_them_if_asked() {
     let rule = "all_routes: {response_headers: {set: {demo: injected, X-API-Name: a}, always: true}}\n\
                 rules:\n  - {name: r, by: ip, windows: [5/minute, 3/10s]}\n";
-    let refusing = refusing().await;
+    let refusing = closed_address().await;
     let head = async |case: &str| {
         let upstream = format!("upstreams: [{{name: up, targets: ['http://{refusing}']}}]\n");
         let yaml = format!("proxy:\n  header_case: {case}\n{upstream}{rule}");
         let asked = "GET /p HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
-        within(Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(())))).ask(asked))
+        within(Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(())))).send(asked))
             .await
             .head
     };
@@ -255,7 +255,7 @@ async fn names_of_header_fields_are_written_as_kong_writes_them_if_asked() {
 
 #[tokio::test]
 async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin_is_for() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let plugin = "plugins: [{name: rate-limiting, config: {year: 2, limit_by: path, path: /x}}]";
     let service = |name: &str, routes: &str| {
         format!(
@@ -273,7 +273,7 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
             .replace("routes", &format!("{plugin}, routes")),
     ];
     let file = format!("_format_version: '3.0'\nservices:\n{}{plugin}", services.concat());
-    let conversion = convert("kong.yml", &file, Policies::Followed).unwrap();
+    let conversion = convert("kong.yml", &file, PolicyMapping::Followed).unwrap();
     assert!(conversion.findings.is_empty(), "{:?}", conversion.findings);
     let proxy = "proxy: {workers: 1, trusted_proxies: [127.0.0.0/8], ";
     let yaml = conversion.yaml.replace("proxy: {", proxy);
@@ -315,7 +315,7 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
                 let request = format!(
                     "GET {path} HTTP/1.1\r\nHost: {host}\r\nX-Forwarded-For: 192.0.2.{client}\r\n\r\n"
                 );
-                let answer = gateway.ask(&request).await;
+                let answer = gateway.send(&request).await;
                 assert_eq!(answer.status(), expected, "{path} of {host} for {client}\n{yaml}");
             }
         }
@@ -325,12 +325,12 @@ async fn a_path_that_kong_counts_together_is_counted_so_over_all_that_its_plugin
 
 #[tokio::test]
 async fn clients_get_kongs_headers_and_those_of_the_ietf_where_they_are_to_have_both() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let both = format!("limits: {{headers: both}}\n{}", two_per_year("ip"));
     let gateway = Gateway::start(upstream.address, &both);
     within(async {
         for (status, left) in [(200, "1"), (200, "0"), (429, "0")] {
-            let response = gateway.ask(GET).await;
+            let response = gateway.send(GET).await;
             let field = |name: &str| {
                 response
                     .field(name)

@@ -1,27 +1,27 @@
 //! Requests that wait for rights. The tests play replication and the peers.
 
 use tokio::sync::mpsc;
-use weir_core::table::{RowRef, Short};
-use weir_node::admission::WaitEnd;
+use weir_core::table::{RowRef, Shortfall};
+use weir_node::admission::WaitOutcome;
 
-use crate::Announced;
+use crate::FlushFuture;
 use crate::tests::*;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// A node without a share, whose rules are of windows that no test outlasts.
-struct Bounded {
+struct BoundedNode {
     gateway: Gateway,
-    woken: mpsc::UnboundedReceiver<()>,
+    wakeups: mpsc::UnboundedReceiver<()>,
 }
 
-impl Bounded {
+impl BoundedNode {
     async fn start(wait: &str, windows: &str) -> Self {
-        let upstream = Upstream::mirror().await;
+        let upstream = Upstream::echo().await;
         let (wake, woken) = mpsc::unbounded_channel();
-        let on_due: OnDue = Arc::new(move || {
+        let on_due: GossipWaker = Arc::new(move || {
             wake.send(()).unwrap();
-            Box::pin(Unawaited) as Announced
+            Box::pin(PanicOnPoll) as FlushFuture
         });
         let yaml = format!(
             "sync: {{mode: bounded}}\nbounded: {{wait: {wait}, allow_long_windows: true}}\n\
@@ -30,22 +30,22 @@ impl Bounded {
             upstream.address
         );
         let gateway = Gateway::start_with(&yaml, on_due);
-        Self { gateway, woken }
+        Self { gateway, wakeups: woken }
     }
 
     /// The next row that rights are wanted for, once replication is woken.
-    async fn wanted(&mut self) -> Short {
+    async fn next_shortfall(&mut self) -> Shortfall {
         loop {
             if let Some(short) = self.gateway.shared.limiter().counters().take_wanted() {
                 return short;
             }
-            self.woken.recv().await.unwrap();
+            self.wakeups.recv().await.unwrap();
         }
     }
 
     /// The worker has answered another request: those who had replication woken have decided again, and wait.
-    async fn until_they_wait(&self) {
-        let malformed = self.gateway.ask("GET / HTTP/1.1\r\n\r\n").await;
+    async fn until_waiting(&self) {
+        let malformed = self.gateway.send("GET / HTTP/1.1\r\n\r\n").await;
         assert_eq!(malformed.status(), 400);
     }
 
@@ -60,15 +60,15 @@ impl Bounded {
     }
 
     /// How many waits ended so.
-    fn ended(&self, end: WaitEnd) -> u64 {
+    fn ended_waits(&self, end: WaitOutcome) -> u64 {
         self.gateway.metrics().waits[end as usize]
     }
 }
 
 /// What no response may wait for: peers do not count on hits of bounded rows.
-struct Unawaited;
+struct PanicOnPoll;
 
-impl Future for Unawaited {
+impl Future for PanicOnPoll {
     type Output = ();
 
     fn poll(self: std::pin::Pin<&mut Self>, _: &mut std::task::Context<'_>) -> std::task::Poll<()> {
@@ -77,23 +77,23 @@ impl Future for Unawaited {
 }
 
 #[tokio::test]
-async fn a_request_without_rights_waits_and_passes_when_they_come() {
+async fn a_request_without_tokens_waits_and_passes_when_they_arrive() {
     within(async {
-        let mut node = Bounded::start("10s", "5/year").await;
+        let mut node = BoundedNode::start("10s", "5/year").await;
         let mut clients = Vec::new();
         let mut row = None;
         for _ in 0..3 {
             let mut client = node.gateway.connect().await;
             client.send(GET).await;
             clients.push(client);
-            let short = node.wanted().await;
+            let short = node.next_shortfall().await;
             // Who is wanted for is in the room already.
             let largest = node.gateway.shared.limiter().waiting().largest(short.row);
             assert_eq!((short.hits, largest), (1, 1));
             row = Some(short.row);
         }
         let row = row.unwrap();
-        node.until_they_wait().await;
+        node.until_waiting().await;
         // Rights for two: those who came first have them.
         node.grant(row, 2, 2);
         for client in &mut clients[..2] {
@@ -104,9 +104,9 @@ async fn a_request_without_rights_waits_and_passes_when_they_come() {
         assert_eq!(last.field("ratelimit-remaining").as_deref(), Some("2"));
         // The next finds some at once.
         node.grant(row, 4, 1);
-        assert_eq!(node.gateway.ask(GET).await.status(), 200);
+        assert_eq!(node.gateway.send(GET).await.status(), 200);
         let metrics = node.gateway.metrics();
-        assert_eq!((node.ended(WaitEnd::Served), metrics.waits_started), (3, 3));
+        assert_eq!((node.ended_waits(WaitOutcome::Served), metrics.waits_started), (3, 3));
         assert_eq!(metrics.wait_time.iter().sum::<u64>(), 3);
         assert_eq!((metrics.admitted, metrics.denied, node.waiting()), (4, 0, 0));
     })
@@ -114,19 +114,19 @@ async fn a_request_without_rights_waits_and_passes_when_they_come() {
 }
 
 #[tokio::test]
-async fn a_wait_ends_with_the_last_rights_or_with_its_time() {
+async fn a_wait_ends_with_the_last_tokens_or_at_its_timeout() {
     within(async {
-        let mut node = Bounded::start("10s", "5/year").await;
+        let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;
-        let row = node.wanted().await.row;
+        let row = node.next_shortfall().await.row;
         node.gateway.shared.limiter().waiting().exhausted(row);
         assert_eq!(client.receive().await.status(), 429);
-        assert_eq!(node.ended(WaitEnd::Exhausted), 1);
+        assert_eq!(node.ended_waits(WaitOutcome::Exhausted), 1);
 
         // Peers spent the rest: nobody waits for what is not there.
         node.gateway.shared.limiter().counters().replace_peers(row, 5);
-        assert_eq!(node.gateway.ask(GET).await.status(), 429);
+        assert_eq!(node.gateway.send(GET).await.status(), 429);
         let metrics = node.gateway.metrics();
         assert_eq!(
             (metrics.waits_started, metrics.denied, metrics.denied_short),
@@ -134,13 +134,13 @@ async fn a_wait_ends_with_the_last_rights_or_with_its_time() {
         );
 
         for (wait, started) in [("5ms", 1), ("0s", 0)] {
-            let mut node = Bounded::start(wait, "5/year").await;
-            let denied = node.gateway.ask(GET).await;
-            assert_eq!((denied.status(), node.wanted().await.hits), (429, 1));
+            let mut node = BoundedNode::start(wait, "5/year").await;
+            let denied = node.gateway.send(GET).await;
+            assert_eq!((denied.status(), node.next_shortfall().await.hits), (429, 1));
             assert_eq!(denied.field("ratelimit-remaining").as_deref(), Some("0"));
             let metrics = node.gateway.metrics();
             assert_eq!(
-                (metrics.waits_started, node.ended(WaitEnd::TimedOut)),
+                (metrics.waits_started, node.ended_waits(WaitOutcome::TimedOut)),
                 (started, started)
             );
             assert_eq!((metrics.denied_short, metrics.denied_without_share), (1, 1));
@@ -150,24 +150,24 @@ async fn a_wait_ends_with_the_last_rights_or_with_its_time() {
 }
 
 #[tokio::test]
-async fn a_client_that_goes_away_leaves_the_room_and_no_right_is_spent() {
+async fn a_client_that_disconnects_leaves_the_queue_and_spends_no_token() {
     within(async {
-        let mut node = Bounded::start("10s", "5/month, 5/year").await;
+        let mut node = BoundedNode::start("10s", "5/month, 5/year").await;
         let mut clients = Vec::new();
         for _ in 0..2 {
             let mut client = node.gateway.connect().await;
             client.send(GET).await;
             clients.push(client);
         }
-        let month = node.wanted().await.row;
-        assert_eq!(node.wanted().await.row, month);
+        let month = node.next_shortfall().await.row;
+        assert_eq!(node.next_shortfall().await.row, month);
         drop(clients.remove(0));
         while node.waiting() > 1 {
             tokio::task::yield_now().await;
         }
         node.grant(month, 1, 1);
         // The right of one window is no use without one of the other, for which it waits in turn.
-        let year = node.wanted().await.row;
+        let year = node.next_shortfall().await.row;
         assert_ne!(year, month);
         let shared = Arc::clone(&node.gateway.shared);
         let own = |row| shared.limiter().counters().view(row).unwrap().own;
@@ -176,7 +176,7 @@ async fn a_client_that_goes_away_leaves_the_room_and_no_right_is_spent() {
         assert_eq!(clients[0].receive().await.status(), 200);
         assert_eq!([month, year].map(own), [1, 1]);
         assert_eq!(
-            (node.ended(WaitEnd::Served), node.ended(WaitEnd::ClientGone)),
+            (node.ended_waits(WaitOutcome::Served), node.ended_waits(WaitOutcome::ClientGone)),
             (1, 1)
         );
         assert_eq!(node.waiting(), 0);
@@ -185,16 +185,16 @@ async fn a_client_that_goes_away_leaves_the_room_and_no_right_is_spent() {
 }
 
 #[tokio::test]
-async fn whoever_finds_the_room_full_is_denied_at_once() {
+async fn a_request_is_denied_at_once_if_the_queue_is_full() {
     within(async {
-        let mut node = Bounded::start("10s", "5/year").await;
+        let mut node = BoundedNode::start("10s", "5/year").await;
         let mut client = node.gateway.connect().await;
         client.send(GET).await;
-        let short = node.wanted().await;
+        let short = node.next_shortfall().await;
         let shared = Arc::clone(&node.gateway.shared);
         let room = shared.limiter().waiting();
         let others: Vec<_> = std::iter::from_fn(|| room.enter(&[short])).collect();
-        assert_eq!(node.gateway.ask(GET).await.status(), 429);
+        assert_eq!(node.gateway.send(GET).await.status(), 429);
         drop(others);
         let metrics = node.gateway.metrics();
         assert_eq!((metrics.turned_away, metrics.waits_started), (1, 1));

@@ -12,7 +12,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
     for more in ["", "algorithm: sliding", "ban: {after: 1/hour, for: 1h}"] {
         let (arrived, (release, released)) = (Arc::new(AtomicUsize::new(0)), watch::channel(false));
         let counter = Arc::clone(&arrived);
-        let app = Upstream::play(move |mut peer, _| {
+        let app = Upstream::spawn(move |mut peer, _| {
             let (counter, mut released) = (Arc::clone(&counter), released.clone());
             async move {
                 while let Some(request) = peer.head().await {
@@ -71,7 +71,7 @@ async fn requests_in_flight_hold_nothing_and_every_error_counts_afterwards() {
 
 #[tokio::test]
 async fn failed_logins_count_without_a_hold() {
-    let app = Upstream::mirror().await;
+    let app = Upstream::echo().await;
     let consumers = format!("consumers: [{{name: a, keys: ['sha256:{}']}}]\n", "1".repeat(64));
     let gateway = Gateway::start(
         app.address,

@@ -25,13 +25,13 @@ async fn get(gateway: &Gateway, path: &str, fields: &str) -> Message {
     let lines = fields.split('|').filter(|line| !line.is_empty());
     let lines: String = lines.map(|line| format!("{line}\r\n")).collect();
     gateway
-        .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
+        .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n{lines}\r\n"))
         .await
 }
 
 /// Asks once for each, and compares the statuses.
-async fn expect(gateway: &Gateway, asked: &[(&str, &str, u16)]) {
-    for (number, (path, fields, status)) in asked.iter().enumerate() {
+async fn expect(gateway: &Gateway, cases: &[(&str, &str, u16)]) {
+    for (number, (path, fields, status)) in cases.iter().enumerate() {
         let response = get(gateway, path, fields).await;
         assert_eq!(
             response.status(),
@@ -42,8 +42,8 @@ async fn expect(gateway: &Gateway, asked: &[(&str, &str, u16)]) {
 }
 
 #[tokio::test]
-async fn each_thing_of_a_request_is_counted_by_and_its_absence_is_what_the_rule_says() {
-    let upstream = Upstream::mirror().await;
+async fn each_request_attribute_can_be_a_key_and_the_rule_handles_its_absence() {
+    let upstream = Upstream::echo().await;
     let gateway = run(COUNT_BY, &upstream);
     within(async {
         let (one, two) = ("Cookie: x=1; session=one", "Cookie: session=two");
@@ -84,12 +84,12 @@ async fn each_thing_of_a_request_is_counted_by_and_its_absence_is_what_the_rule_
 
 #[tokio::test]
 async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let example = SHARED.replace("127.0.0.1:9001", &upstream.address.to_string());
     let gateway = run(&example, &upstream);
     let ask = async |method: &str, path: &str| {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n\r\n");
-        gateway.ask(&request).await.status()
+        gateway.send(&request).await.status()
     };
     within(async {
         // Five for each route, eight for the upstream of two.
@@ -111,7 +111,7 @@ async fn routes_upstreams_and_methods_are_counted_for_everybody_together() {
 
 #[tokio::test]
 async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consumer() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(&CONSUMERS.replace("50_000/day", "2/day"), &upstream);
     let (one, other) = ("X-Api-Key: alice-paid-key", "X-Api-Key: alice-other-key");
     within(expect(
@@ -128,7 +128,7 @@ async fn each_key_of_a_consumer_has_a_limit_of_its_own_beside_that_of_the_consum
 
 #[tokio::test]
 async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_are() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(CONSUMERS, &upstream);
     within(async {
         let limit = async |fields: &str| {
@@ -173,7 +173,7 @@ async fn consumers_have_the_limits_of_their_tier_and_upstreams_learn_who_they_ar
 
 #[tokio::test]
 async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     for (by, path, fields, same, ambiguous) in [
         (
             "cookie:session",
@@ -227,7 +227,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
             ("b.test", 200),
         ] {
             let response = gateway
-                .ask(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
+                .send(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n"))
                 .await;
             assert_eq!(response.status(), status, "{host}");
         }
@@ -237,7 +237,7 @@ async fn no_odd_spelling_of_an_identity_gives_it_another_count() {
 
 #[tokio::test]
 async fn lists_hold_together_and_a_shadow_refuses_nobody() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = "proxy:\n  trusted_proxies: [127.0.0.0/8]\nlimits: {exempt: 10.0.0.0/8}\nrules:\n\
         - {name: listed, deny: 10.9.9.9, windows: 9/year}\n\
         - {name: first, one_of: s, exempt: 192.0.2.0/24, windows: 9/year, for: 192.0.0.0/8}\n\
@@ -279,7 +279,7 @@ async fn lists_hold_together_and_a_shadow_refuses_nobody() {
 
 #[tokio::test]
 async fn some_are_spared_some_refused_and_some_have_other_limits() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(EXEMPTIONS, &upstream);
     let client = |address: &str| format!("X-Forwarded-For: {address}");
     within(async {
@@ -313,7 +313,7 @@ async fn some_are_spared_some_refused_and_some_have_other_limits() {
 
 #[tokio::test]
 async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = run(ONE_OF, &upstream);
     within(async {
         expect(
@@ -336,8 +336,8 @@ async fn of_rules_that_exclude_one_another_the_first_that_applies_counts() {
 }
 
 #[tokio::test]
-async fn who_proves_nothing_is_told_how_and_uses_up_no_limit() {
-    let upstream = Upstream::mirror().await;
+async fn an_unauthenticated_request_gets_a_challenge_and_uses_no_quota() {
+    let upstream = Upstream::echo().await;
     let guest = "    anonymous: guest\n";
     let gateway = run(&CONSUMERS.replace(guest, ""), &upstream);
     within(async {
@@ -371,7 +371,7 @@ async fn who_proves_nothing_is_told_how_and_uses_up_no_limit() {
 
 #[tokio::test]
 async fn a_key_in_the_query_reaches_neither_the_upstream_nor_the_rest_of_the_query() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let from = "from: [header:x-api-key, bearer, basic]";
     let yaml = CONSUMERS.replace(from, "from: query:key");
     let gateway = run(&yaml, &upstream);

@@ -14,7 +14,7 @@ fn start(upstream: &Upstream, keys: &str) -> Gateway {
 
 /// An upstream that behaves as the path of each request says.
 async fn scripted() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let reply = match request.head.split(' ').nth(1).unwrap() {
                 "/hang" => continue,
@@ -32,7 +32,7 @@ async fn scripted() -> Upstream {
 }
 
 /// Waits until the node has so many slots in use and requests in its queue.
-async fn load_becomes(gateway: &Gateway, expected: (u64, u64)) {
+async fn wait_for_load(gateway: &Gateway, expected: (u64, u64)) {
     let load = || {
         let loads = gateway.shared.limiter().key_loads();
         loads.first().map_or((0, 0), |load| (load.slots, load.queued))
@@ -67,7 +67,7 @@ async fn a_bucket_reports_its_tokens_and_when_the_next_one_is_there() {
         let told: u64 = response
             .field("retry-after")
             .map_or(0, |seconds| seconds.parse().unwrap());
-        assert!(told.abs_diff(retry_after) <= PATIENCE.as_secs(), "{told}");
+        assert!(told.abs_diff(retry_after) <= TEST_TIMEOUT.as_secs(), "{told}");
     }
 }
 
@@ -84,22 +84,22 @@ async fn a_slot_is_held_until_the_exchange_ends_in_any_way() {
         if head.is_some() {
             assert_eq!(within(client.head()).await.map(|head| head.status()), head);
         }
-        load_becomes(&gateway, (1, 0)).await;
+        wait_for_load(&gateway, (1, 0)).await;
         let denied = within(get(&gateway, "/", "")).await;
         let why = denied.field("x-weir-denied").unwrap();
         assert_eq!(why, r#""r";window="concurrent";reason="in-flight""#, "{path}");
         drop(client);
-        load_becomes(&gateway, (0, 0)).await;
+        wait_for_load(&gateway, (0, 0)).await;
     }
     assert_eq!(within(get(&gateway, "/reset", "")).await.status(), 502);
-    load_becomes(&gateway, (0, 0)).await;
+    wait_for_load(&gateway, (0, 0)).await;
     // An HTTP/2 stream is reset while its connection stays.
     let mut sender = gateway.connect_http2::<Empty<Bytes>>().await;
     let request = http::Request::get("http://a/stream").body(Empty::new()).unwrap();
     let response = within(sender.send_request(request)).await.unwrap();
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
     drop(response);
-    load_becomes(&gateway, (0, 0)).await;
+    wait_for_load(&gateway, (0, 0)).await;
 }
 
 #[tokio::test]
@@ -119,28 +119,28 @@ async fn a_queue_is_first_in_first_out_bounded_and_forgets_clients_that_disconne
     let mut clients = Vec::new();
     for queued in 0..4 {
         clients.push(open(&gateway, "/stream", "").await);
-        load_becomes(&gateway, (1, queued)).await;
+        wait_for_load(&gateway, (1, queued)).await;
     }
     assert_eq!(within(get(&gateway, "/", "")).await.status(), 429);
     drop(clients.remove(1));
-    load_becomes(&gateway, (1, 2)).await;
+    wait_for_load(&gateway, (1, 2)).await;
     for mut client in clients {
         assert_eq!(within(client.head()).await.unwrap().status(), 200);
     }
-    load_becomes(&gateway, (0, 0)).await;
+    wait_for_load(&gateway, (0, 0)).await;
 }
 
 #[tokio::test]
 async fn a_queued_upload_leaves_the_queue_when_its_client_disconnects() {
     let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 5m}");
     let _first = open(&gateway, "/hang", "").await;
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
     for (declared, sent) in [(100, 100), (500_000, 500_000), (500_000, 20_000)] {
         let mut client = open(&gateway, "/", &format!("Content-Length: {declared}\r\n")).await;
         within(client.send(&"a".repeat(sent))).await;
-        load_becomes(&gateway, (1, 1)).await;
+        wait_for_load(&gateway, (1, 1)).await;
         drop(client);
-        load_becomes(&gateway, (1, 0)).await;
+        wait_for_load(&gateway, (1, 0)).await;
     }
 }
 
@@ -148,9 +148,9 @@ async fn a_queued_upload_leaves_the_queue_when_its_client_disconnects() {
 async fn a_queued_request_is_denied_when_its_wait_is_over() {
     let gateway = start(&scripted().await, "concurrent: 1, queue: {wait: 100ms}");
     let _first = open(&gateway, "/hang", "").await;
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
     assert_eq!(within(get(&gateway, "/", "")).await.status(), 429);
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
 }
 
 #[tokio::test]
@@ -176,13 +176,13 @@ async fn repeated_denials_ban_a_key_until_the_ban_is_lifted() {
     let keys = "by: 'header:x-key', concurrent: 1, ban: {after: 2/year, for: 10m}";
     let gateway = start(&scripted().await, keys);
     let first = open(&gateway, "/hang", "X-Key: a\r\n").await;
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
     for retry_after in ["1", "600"] {
         let denied = within(get(&gateway, "/", "X-Key: a")).await;
         assert_eq!(denied.field("retry-after").unwrap(), retry_after);
     }
     drop(first);
-    load_becomes(&gateway, (0, 0)).await;
+    wait_for_load(&gateway, (0, 0)).await;
     let banned = within(get(&gateway, "/", "X-Key: a")).await;
     assert_eq!(
         banned.field("x-weir-denied").unwrap(),
@@ -204,7 +204,7 @@ async fn a_shadow_rule_counts_slots_but_neither_denies_nor_delays() {
         "concurrent: 1, shadow: true, queue: {wait: 5m}",
     );
     let _first = open(&gateway, "/hang", "").await;
-    load_becomes(&gateway, (1, 0)).await;
+    wait_for_load(&gateway, (1, 0)).await;
     assert_eq!(within(get(&gateway, "/", "")).await.status(), 200);
     let counts = gateway.metrics().denials;
     assert_eq!((counts[0].reason, counts[0].count), (None, 1));

@@ -6,7 +6,7 @@ use hyper::body::Frame;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
-use crate::tests::access_log::{logged, next};
+use crate::tests::access_log::{with_access_log, next};
 use crate::tests::*;
 
 const CHAT: &str = "/v1/chat/completions";
@@ -39,7 +39,7 @@ fn chunk(text: &str) -> String {
 async fn provider() -> (Upstream, Arc<Semaphore>) {
     let gate = Arc::new(Semaphore::new(0));
     let waiting = Arc::clone(&gate);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let gate = Arc::clone(&waiting);
         async move {
             while !peer.is_at_end().await {
@@ -82,7 +82,7 @@ fn charge(line: &Value) -> (Option<u64>, Option<&str>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_client_asked_for() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
     let (mut http1, mut http2) = (
         gateway.connect().await,
         gateway.connect_http2::<Full<Bytes>>().await,
@@ -109,7 +109,7 @@ async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_cli
         (body["model"], body["stream"]) = ("m".into(), true.into());
         http1.send(&post(CHAT, &body.to_string())).await;
         assert_eq!(within(http1.receive()).await.text(), expected.concat());
-        assert_eq!(http1.exactly(2).await, b"\r\n");
+        assert_eq!(http1.read_exact(2).await, b"\r\n");
         let request = http::Request::post(format!("http://a{CHAT}")).body(Full::from(body.to_string()));
         let response = within(http2.send_request(request.unwrap())).await.unwrap();
         assert_eq!(
@@ -125,7 +125,7 @@ async fn a_chat_stream_is_charged_its_usage_and_has_only_the_events_that_its_cli
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn only_metered_chat_streams_are_changed() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let changed = r#"{"stream_options":{"include_usage":true},"model":"m","stream":true}"#;
     for (config, path, expected) in [
         (route("on") + BUDGET, CHAT, changed),
@@ -142,13 +142,13 @@ async fn only_metered_chat_streams_are_changed() {
         (route("on"), CHAT, STREAM),
     ] {
         let gateway = Gateway::start(upstream.address, &config);
-        let response = within(gateway.ask(&post(path, STREAM))).await;
+        let response = within(gateway.send(&post(path, STREAM))).await;
         assert!(
             response.text().ends_with(&format!("\r\n\r\n{expected}")),
             "{config} {path}"
         );
     }
-    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
     let mut client = gateway.connect().await;
     let head = "Host: a\r\nContent-Type: application/x-www-form-urlencoded\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked";
     client
@@ -165,13 +165,13 @@ async fn only_metered_chat_streams_are_changed() {
     let response = within(client.receive()).await;
     assert!(response.text().ends_with(changed) && response.text().contains("content-type: application/json"));
     next(&lines);
-    let listed = within(gateway.ask("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    let listed = within(gateway.send("GET /v1/models HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     assert_eq!((listed.status(), charge(&next(&lines))), (200, (Some(0), None)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = "consumers: [{name: c}]\nroutes:\n- {name: a, path: /private, upstream: up, llm: on, auth: on}\n\
                   - {name: b, llm: {models: {m: up}}, body_bytes_max: 100}\n";
     let gateway = Gateway::start(upstream.address, &format!("{routes}{BUDGET}"));
@@ -213,7 +213,7 @@ async fn a_rejected_request_gets_the_error_of_a_provider_and_reaches_no_upstream
             "No API key",
         ),
     ] {
-        let response = within(gateway.ask(&request)).await;
+        let response = within(gateway.send(&request)).await;
         let json = response.json();
         assert_eq!(
             (response.status(), &json["type"]),
@@ -239,7 +239,7 @@ async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
     ] {
         let rules = BUDGET.replace("windows: $1", &format!("{more}windows: $0.003"));
         let gateway = Gateway::start(upstream.address, &(route("on") + &rules));
-        assert_eq!(within(gateway.ask(&post(CHAT, STREAM))).await.status(), 200);
+        assert_eq!(within(gateway.send(&post(CHAT, STREAM))).await.status(), 200);
         let mut client = gateway.connect().await;
         for _ in 0..2 {
             client.send(&post(CHAT, STREAM)).await;
@@ -252,7 +252,7 @@ async fn a_denial_names_its_budget_unless_the_rule_has_its_own_message() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_model_selects_the_upstream_the_rules_and_the_counter() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let config = format!(
         "  - {{name: local, targets: ['http://{}/local']}}
 routes:
@@ -285,7 +285,7 @@ rules:
         ("BIG-PRO-1", 403, false),
         ("small", 403, false),
     ] {
-        let response = within(gateway.ask(&post(CHAT, &json!({"model": model}).to_string()))).await;
+        let response = within(gateway.send(&post(CHAT, &json!({"model": model}).to_string()))).await;
         let found = (response.status(), response.text().starts_with("POST /local/"));
         assert_eq!(found, (status, is_local), "{model}");
         assert_eq!(
@@ -299,7 +299,7 @@ rules:
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
     let (upstream, gate) = provider().await;
-    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
     for (events, awaited, estimated) in [
         (vec![TEXT, STOP, "", USAGE, DONE], "stop", None),
         (vec![TEXT, "", STOP, USAGE, DONE], "1234", None),
@@ -317,7 +317,7 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
                 &json!({"model": "m", "stream": true, "events": events}).to_string(),
             ))
             .await;
-        within(client.until(awaited)).await;
+        within(client.read_until(awaited)).await;
         drop(client);
         eventually("the client has left", async || gateway.metrics().in_flight == 0).await;
         gate.add_permits(1);
@@ -330,7 +330,7 @@ async fn a_client_that_leaves_with_the_whole_answer_pays_its_usage() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
     let event = |data: Value| format!("data: {data}\n\n");
     let error = || event(json!({"type": "error", "error": {"type": "overloaded_error"}}));
     let start = || event(json!({"type": "message_start", "message": {"usage": {"input_tokens": 100}}}));
@@ -363,7 +363,7 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
         (vec![usage("a")], (320, None), None),
         (vec![usage("m-pro")], (42, None), Some("m-pro")),
     ] {
-        within(gateway.ask(&post(
+        within(gateway.send(&post(
             "/v1/messages",
             &json!({"model": "m", "events": events}).to_string(),
         )))
@@ -386,7 +386,7 @@ async fn errors_are_free_until_there_is_output_and_each_model_pays_its_own_price
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
     let (upstream, _) = provider().await;
-    let (gateway, lines) = logged(upstream.address, &(route("on") + BUDGET));
+    let (gateway, lines) = with_access_log(upstream.address, &(route("on") + BUDGET));
     let count = r#"{"input_tokens":9}"#;
     for (path, event, is_free) in [
         ("/v1/messages/count_tokens?beta=true", count, true),
@@ -396,7 +396,7 @@ async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
         ("/v1/messages/count_tokens", USAGE, false),
     ] {
         let body = json!({"model": "m", "events": [event]}).to_string();
-        within(gateway.ask(&post(path, &body))).await;
+        within(gateway.send(&post(path, &body))).await;
         assert_eq!(
             charge(&next(&lines)) == (Some(0), None),
             is_free,
@@ -407,14 +407,14 @@ async fn counting_tokens_is_free_unless_the_response_has_usage_or_text() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &route("on"));
     let memory = gateway.shared.metrics().memory();
     let request = |bytes: usize| post(CHAT, &(STREAM.to_owned() + &" ".repeat(bytes - STREAM.len())));
-    assert_eq!(within(gateway.ask(&request(100))).await.status(), 200);
+    assert_eq!(within(gateway.send(&request(100))).await.status(), 200);
     memory.simulated_bytes.store(1, SeqCst);
     memory.configure(Some(8 * 400_000));
-    let status = async |request: &str| within(gateway.ask(request)).await.status();
+    let status = async |request: &str| within(gateway.send(request)).await.status();
     assert_eq!(status(&request(400_000)).await, 200);
     assert_eq!(status(request(400_001).trim_end_matches(' ')).await, 413);
 
@@ -433,17 +433,17 @@ async fn buffered_bodies_stay_within_an_eighth_of_the_memory_budget() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_stalled_upload_times_out_in_both_protocols() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &route("on"));
     let mut config = gateway.shared.config().clone();
     config.proxy.body_timeout = Duration::from_millis(100);
-    let gateway = Gateway::serve(wired_by(config, Arc::new(|| Box::pin(std::future::ready(())))));
+    let gateway = Gateway::serve(build_shared_from(config, Arc::new(|| Box::pin(std::future::ready(())))));
     let pending = futures_util::stream::pending::<Result<Frame<Bytes>, std::io::Error>>();
     let request = http::Request::post("http://a/")
         .body(StreamBody::new(pending))
         .unwrap();
     let (mut client, cut) = (gateway.connect_http2().await, post(CHAT, STREAM).replace('}', ""));
     let (http1, http2) =
-        within(async { tokio::join!(gateway.ask(&cut), client.send_request(request)) }).await;
+        within(async { tokio::join!(gateway.send(&cut), client.send_request(request)) }).await;
     assert_eq!((http1.status(), http2.unwrap().status().as_u16()), (408, 408));
 }

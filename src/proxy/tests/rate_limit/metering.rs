@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use crate::tests::access_log::{logged, next};
+use crate::tests::access_log::{with_access_log, next};
 use crate::tests::*;
 
 const LIMIT: u64 = 1_000_000;
@@ -20,7 +20,7 @@ fn chunked(text: &str) -> String {
     )
 }
 
-fn whole(status: u16, headers: &str, body: &str) -> String {
+fn response_with_length(status: u16, headers: &str, body: &str) -> String {
     format!(
         "HTTP/1.1 {status} X\r\n{headers}Content-Length: {}\r\n\r\n{body}",
         body.len()
@@ -31,12 +31,12 @@ fn whole(status: u16, headers: &str, body: &str) -> String {
 async fn model() -> (Upstream, Arc<AtomicUsize>) {
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
             while let Some(request) = peer.head().await {
                 let length = request.field("content-length").unwrap();
-                peer.exactly(length.parse().unwrap()).await;
+                peer.read_exact(length.parse().unwrap()).await;
                 counter.fetch_add(1, SeqCst);
                 let path = request.head.split(' ').nth(1).unwrap();
                 let reply = match path {
@@ -45,13 +45,13 @@ async fn model() -> (Upstream, Arc<AtomicUsize>) {
                     "/stall" | "/abort" => chunked(TEXT),
                     "/done" => chunked(&format!("{TEXT}data: {USAGE}\n\ndata: [DONE]\n\n")),
                     "/uncounted" => chunked(&format!("{TEXT}data: [DONE]\n\n")),
-                    "/encoding" => whole(400, "", &request.field("accept-encoding").unwrap()),
-                    "/gzip" => whole(200, "Content-Encoding: gzip\r\n", USAGE),
-                    "/empty" => whole(200, "", ""),
-                    "/billed-error" => whole(500, "", USAGE),
-                    "/307" | "/429" | "/504" => whole(path[1..].parse().unwrap(), "", "{}"),
-                    "/7" | "/0.5" => whole(200, &format!("X-Cost: {}\r\n", &path[1..]), ""),
-                    _ => whole(200, "", USAGE),
+                    "/encoding" => response_with_length(400, "", &request.field("accept-encoding").unwrap()),
+                    "/gzip" => response_with_length(200, "Content-Encoding: gzip\r\n", USAGE),
+                    "/empty" => response_with_length(200, "", ""),
+                    "/billed-error" => response_with_length(500, "", USAGE),
+                    "/307" | "/429" | "/504" => response_with_length(path[1..].parse().unwrap(), "", "{}"),
+                    "/7" | "/0.5" => response_with_length(200, &format!("X-Cost: {}\r\n", &path[1..]), ""),
+                    _ => response_with_length(200, "", USAGE),
                 };
                 peer.send(&reply).await;
                 if path == "/abort" {
@@ -77,7 +77,7 @@ fn rule(hits: &str) -> String {
 async fn exchange(gateway: &Gateway, lines: &Receiver<Vec<u8>>, path: &str, awaited: &str) -> Value {
     let mut client = gateway.connect().await;
     client.send(&post(path)).await;
-    within(client.until(awaited)).await;
+    within(client.read_until(awaited)).await;
     drop(client);
     next(lines)
 }
@@ -94,7 +94,7 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
     let (upstream, _) = model().await;
     let prices = "{m: {input: 2, cache_read: 0.1, output: 10}, n: {input: 3, output: 1}}";
     let config = rule(&format!("{{usage: cost, all: 50, prices: {prices}}}"));
-    let (gateway, lines) = logged(upstream.address, &config);
+    let (gateway, lines) = with_access_log(upstream.address, &config);
     let mut total = 0;
     for (path, awaited, cost, estimated) in [
         ("/whole", "}}}", 81, None),
@@ -123,7 +123,7 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
             "{path}"
         );
         total += cost;
-        let probe = within(gateway.ask(&post("/encoding"))).await;
+        let probe = within(gateway.send(&post("/encoding"))).await;
         assert_eq!(probe.text(), "identity");
         assert_eq!(
             probe.field("x-ratelimit-remaining-year"),
@@ -145,7 +145,7 @@ async fn each_ending_is_charged_its_usage_an_estimate_or_nothing() {
 async fn a_timeout_costs_at_least_the_hold() {
     let (upstream, _) = model().await;
     let timeouts = "    response_timeout: 200ms\n    idle_timeout: 200ms\n";
-    let (gateway, lines) = logged(
+    let (gateway, lines) = with_access_log(
         upstream.address,
         &(timeouts.to_owned() + &rule("{usage: tokens, all: 500}")),
     );
@@ -164,7 +164,7 @@ async fn a_client_that_leaves_before_the_response_pays_under_each_rule() {
     let (upstream, requests) = model().await;
     let rules = "rules:\n- {name: a, rate: 1000/day, hits: {usage: tokens, all: 5}}\n\
                  - {name: b, windows: 1000/year, hits: {response_header: x-cost, all: 3}}\n";
-    let (gateway, lines) = logged(upstream.address, rules);
+    let (gateway, lines) = with_access_log(upstream.address, rules);
     let mut client = gateway.connect().await;
     client.send(&post("/hang")).await;
     eventually("the upstream has the request", async || {
@@ -187,7 +187,7 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
                  - {name: dry, shadow: true, windows: 30/year, hits: {usage: tokens, all: 10}}\n\
                  - {name: r, windows: 9/year, hits: {usage: tokens, all: 5}, \
                  overrides: [{name: big, for: 127.0.0.1, windows: 50/year}]}\n";
-    let (gateway, lines) = logged(upstream.address, rules);
+    let (gateway, lines) = with_access_log(upstream.address, rules);
     let mut client = gateway.connect_http2::<Full<Bytes>>().await;
     for (status, cost, shadowed) in [
         (200, json!({"plain": 2, "dry": 24, "r/big": 24}), json!([])),
@@ -215,7 +215,7 @@ async fn tiers_shadow_rules_and_fixed_costs_are_charged_together_over_http2() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_cost_header_that_cannot_be_read_is_reported() {
     let (upstream, _) = model().await;
-    let (gateway, lines) = logged(upstream.address, &rule("{response_header: x-cost, all: 3}"));
+    let (gateway, lines) = with_access_log(upstream.address, &rule("{response_header: x-cost, all: 3}"));
     for (path, cost, is_reported) in [
         ("/429", 3, false),
         ("/empty", 3, true),
@@ -239,10 +239,10 @@ async fn a_cost_header_that_cannot_be_read_is_reported() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn the_access_log_has_a_fixed_cost_and_that_of_a_failed_login() {
     let (upstream, _) = model().await;
-    let (gateway, lines) = logged(upstream.address, &rule("4"));
+    let (gateway, lines) = with_access_log(upstream.address, &rule("4"));
     let line = exchange(&gateway, &lines, "/whole", "}}}").await;
     assert_eq!((&line["cost"], line.get("tokens")), (&json!({"r": 4}), None));
-    let (gateway, lines) = logged(
+    let (gateway, lines) = with_access_log(
         upstream.address,
         &(rule("{all: 2, statuses: 401}") + "all_routes: {auth: on}\n"),
     );
@@ -254,7 +254,7 @@ async fn the_access_log_has_a_fixed_cost_and_that_of_a_failed_login() {
 
 #[tokio::test]
 async fn the_example_replaces_the_key_and_charges_the_team() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let target = format!("http://{}", upstream.address);
     let yaml = include_str!("../../../../docs/examples/llm.yaml")
         .replace("127.0.0.1:8000", "127.0.0.1:0")
@@ -271,9 +271,9 @@ async fn the_example_replaces_the_key_and_charges_the_team() {
     ] {
         let request =
             super::llm::post(path, r#"{"model":"large"}"#).replace("Host: a", &format!("Host: a\r\n{key}"));
-        let response = within(gateway.ask(&request)).await;
+        let response = within(gateway.send(&request)).await;
         assert_eq!(response.field("x-ratelimit-remaining-month").unwrap(), remaining);
         assert!(response.text().contains("replace-me") && !response.text().contains("team-key"));
     }
-    assert_eq!(within(gateway.ask(&post("/v1/batches"))).await.status(), 404);
+    assert_eq!(within(gateway.send(&post("/v1/batches"))).await.status(), 404);
 }

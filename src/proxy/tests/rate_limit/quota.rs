@@ -47,7 +47,7 @@ async fn listed(gateway: &Gateway, fields: &str) -> Vec<String> {
 
 #[tokio::test]
 async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let restrictions = [
         "auth: 'off'",
         "auth: on",
@@ -140,7 +140,7 @@ async fn a_rule_is_listed_exactly_as_its_route_applies_it_to_the_same_request() 
 
 #[tokio::test]
 async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_sets_it() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = format!(
         "{{name: open, path: /open, upstream: up}}, {{name: api, path: /api, upstream: up, {FROM_CLAIM}}}, \
          {{name: quota, path: /quota, respond: {{quota: true}}, auth: {{from: [jwt, 'header:x-api-key']}}}}"
@@ -157,7 +157,7 @@ async fn a_route_that_trusts_a_header_does_not_reveal_the_counters_of_one_that_s
 
 #[tokio::test]
 async fn a_header_from_external_authentication_needs_the_same_service() {
-    let (app, (service, _requests)) = (Upstream::mirror().await, service().await);
+    let (app, (service, _requests)) = (Upstream::echo().await, service().await);
     let external = "external_auth: {upstream: auth, copy_headers: X-User}";
     for (quota, expected) in [
         (external, &["plan 9 8"][..]),
@@ -184,7 +184,7 @@ async fn a_header_from_external_authentication_needs_the_same_service() {
 
 #[tokio::test]
 async fn a_key_that_selects_the_route_needs_access_to_all_routes() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = "{name: a, hosts: a, path: /api, upstream: up, auth: {from: jwt, allow: 'consumer:one'}}, \
          {name: rest, upstream: up, auth: {from: jwt}}, {name: quota, path: /quota, respond: {quota: true}, auth: {from: jwt}}";
     let gateway = Gateway::start(
@@ -200,7 +200,7 @@ async fn a_key_that_selects_the_route_needs_access_to_all_routes() {
 
 #[tokio::test]
 async fn a_second_credential_is_not_verified_and_a_replaced_rule_is_found_on_another_route() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = "{name: keys, path: /keys, upstream: up, auth: on}, {name: a, path: /a, upstream: up, auth: {from: jwt}}, \
          {name: b, path: /b, upstream: up, auth: {from: jwt}}, \
          {name: quota, path: /quota, respond: {quota: true}, auth: {from: [jwt, 'header:x-api-key']}}";

@@ -6,13 +6,13 @@
 use tokio::sync::watch;
 use weir_core::decide::DenialReason;
 
-use crate::DenialReading;
+use crate::DenialStats;
 use crate::tests::access_log::{next, run_logged};
 use crate::tests::*;
 
 /// Answers each request with the status and the cost that it asks for.
-async fn obliging() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+async fn scripted_upstream() -> Upstream {
+    Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let status = request.field("x-answer").unwrap_or_else(|| "200".to_owned());
             let cost = request.field("x-costs");
@@ -40,7 +40,7 @@ fn run(text: &str, upstream: &Upstream) -> Gateway {
 }
 
 /// Asks, and answers the status and what a field says.
-async fn ask(
+async fn send(
     gateway: &Gateway,
     method: &str,
     path: &str,
@@ -48,13 +48,13 @@ async fn ask(
     field: &str,
 ) -> (u16, Option<String>) {
     let request = format!("{method} {path} HTTP/1.1\r\nHost: a\r\n{fields}\r\n");
-    let response = gateway.ask(&request).await;
+    let response = gateway.send(&request).await;
     (response.status(), response.field(field))
 }
 
 #[tokio::test]
 async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/sliding.yaml"), &upstream);
     within(async {
         let mut client = gateway.connect().await;
@@ -81,11 +81,11 @@ async fn a_sliding_minute_admits_its_limit_whether_or_not_the_minute_turns() {
 
 #[tokio::test]
 async fn requests_cost_what_their_method_their_header_and_their_response_say() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/hits.yaml"), &upstream);
     within(async {
         let left = async |method: &str, fields: &str| {
-            ask(&gateway, method, "/", fields, "x-ratelimit-remaining-year").await
+            send(&gateway, method, "/", fields, "x-ratelimit-remaining-year").await
         };
         for (method, fields, status, remaining) in [
             ("GET", "", 200, "99"),
@@ -115,7 +115,7 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
             ("1", 429, "0"),
         ] {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Costs: {costs}\r\n\r\n");
-            let response = gateway.ask(&request).await;
+            let response = gateway.send(&request).await;
             let told = (response.status(), response.field("x-ratelimit-remaining-day"));
             assert_eq!(told, (status, Some(remaining.to_owned())), "{costs}");
             assert_eq!(response.field("x-weir-cost"), None);
@@ -127,7 +127,7 @@ async fn requests_cost_what_their_method_their_header_and_their_response_say() {
 #[tokio::test]
 async fn only_failed_logins_count_however_many_are_tried_at_once() {
     let (open, gate) = watch::channel(false);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let mut gate = gate.clone();
         async move {
             while let Some(request) = peer.head().await {
@@ -143,7 +143,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
     .await;
     let gateway = run(include_str!("../../../../docs/examples/login.yaml"), &upstream);
     let login =
-        async |fields: &str| ask(&gateway, "POST", "/login", fields, "x-ratelimit-remaining-year").await;
+        async |fields: &str| send(&gateway, "POST", "/login", fields, "x-ratelimit-remaining-year").await;
     let left = |status, remaining: &str| (status, Some(remaining.to_owned()));
     within(async {
         for _ in 0..7 {
@@ -180,7 +180,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
             assert_eq!(login("X-Answer: 403\r\n").await, left(403, remaining));
         }
         assert_eq!(login("").await, left(429, "0"));
-        let denied = gateway.ask("POST /login HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let denied = gateway.send("POST /login HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(
             denied.json()["message"],
             "Too many failed logins. Try again later."
@@ -192,7 +192,7 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
         );
         // Other routes know nothing of it.
         assert_eq!(
-            ask(&gateway, "GET", "/", "", "ratelimit-limit").await,
+            send(&gateway, "GET", "/", "", "ratelimit-limit").await,
             (200, None)
         );
     })
@@ -201,21 +201,21 @@ async fn only_failed_logins_count_however_many_are_tried_at_once() {
 
 #[tokio::test]
 async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let yaml = example(include_str!("../../../../docs/examples/shadow.yaml"), &upstream);
     let (gateway, written) = run_logged(&yaml);
     within(async {
         for remaining in (0..6).rev() {
-            let told = ask(&gateway, "GET", "/", "", "ratelimit-remaining").await;
+            let told = send(&gateway, "GET", "/", "", "ratelimit-remaining").await;
             assert_eq!(told, (200, Some(remaining.to_string())));
         }
         assert_eq!(
-            ask(&gateway, "GET", "/", "", "ratelimit-limit").await,
+            send(&gateway, "GET", "/", "", "ratelimit-limit").await,
             (429, Some("6".to_owned()))
         );
     })
     .await;
-    let reading = |rule: &str, reason, count| DenialReading {
+    let reading = |rule: &str, reason, count| DenialStats {
         rule: rule.to_owned(),
         reason,
         count,
@@ -241,20 +241,20 @@ async fn a_rule_in_shadow_counts_and_reports_and_denies_nobody() {
 
 #[tokio::test]
 async fn a_denied_client_is_told_what_the_rule_says_and_why() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let gateway = run(include_str!("../../../../docs/examples/denied.yaml"), &upstream);
     within(async {
-        let (status, available) = ask(&gateway, "GET", "/", "", "ratelimit").await;
+        let (status, available) = send(&gateway, "GET", "/", "", "ratelimit").await;
         let available = available.unwrap();
         assert!(
             status == 200
                 && available.starts_with("\"per-client-year\";a=1;w=")
                 && !available.contains("everybody")
         );
-        let (_, policy) = ask(&gateway, "GET", "/", "", "ratelimit-policy").await;
+        let (_, policy) = send(&gateway, "GET", "/", "", "ratelimit-policy").await;
         assert_eq!(policy.as_deref(), Some("\"per-client-year\";q=2;w=31536000"));
         let denied = gateway
-            .ask("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
+            .send("GET / HTTP/1.1\r\nHost: a\r\nAccept: text/html\r\n\r\n")
             .await;
         assert_eq!(denied.status(), 503);
         for (field, value) in [
@@ -272,7 +272,7 @@ async fn a_denied_client_is_told_what_the_rule_says_and_why() {
 
 #[tokio::test]
 async fn bounded_rules_fail_as_each_of_them_says() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let text = include_str!("../../../../docs/examples/fail-policy.yaml");
     let gateway = run(
         &format!("bounded: {{allow_long_windows: true}}\n{text}"),
@@ -280,11 +280,11 @@ async fn bounded_rules_fail_as_each_of_them_says() {
     );
     within(async {
         assert_eq!(
-            ask(&gateway, "GET", "/pay", "", "ratelimit-remaining").await,
+            send(&gateway, "GET", "/pay", "", "ratelimit-remaining").await,
             (429, Some("0".to_owned()))
         );
         for status in [200, 200, 200, 429] {
-            assert_eq!(ask(&gateway, "GET", "/", "", "").await.0, status);
+            assert_eq!(send(&gateway, "GET", "/", "", "").await.0, status);
         }
     })
     .await;
@@ -306,7 +306,7 @@ async fn bounded_rules_fail_as_each_of_them_says() {
 
 #[tokio::test]
 async fn who_is_on_a_deny_list_is_told_so() {
-    let upstream = obliging().await;
+    let upstream = scripted_upstream().await;
     let rule = "  - {name: r, windows: [5/year], by: cookie:s, missing: deny, deny: 'header:x-bad=2'}\n";
     let gateway = Gateway::start(
         upstream.address,
@@ -318,10 +318,10 @@ async fn who_is_on_a_deny_list_is_told_so() {
             ("X-Bad: 2\r\n", "\"r\";reason=\"deny-list\""),
             ("X-Bad: 3\r\n", "\"r\";reason=\"unidentified\""),
         ] {
-            let told = ask(&gateway, "GET", "/", fields, "x-weir-denied").await;
+            let told = send(&gateway, "GET", "/", fields, "x-weir-denied").await;
             assert_eq!(told, (403, Some(why.to_owned())));
         }
-        let told = ask(&gateway, "GET", "/", "Cookie: s=1\r\n", "x-weir-denied").await;
+        let told = send(&gateway, "GET", "/", "Cookie: s=1\r\n", "x-weir-denied").await;
         assert_eq!(told, (200, None));
     })
     .await;

@@ -6,7 +6,7 @@ const EXAMPLE: &str = include_str!("../../../../docs/examples/routing.yaml");
 
 /// An upstream that names itself and mirrors what it got, with headers that a route may want to remove.
 async fn named(name: &'static str) -> Upstream {
-    Upstream::play(move |mut peer, _| async move {
+    Upstream::spawn(move |mut peer, _| async move {
         while let Some(request) = peer.head().await {
             let text = format!("{name} {}", request.head);
             let head = "HTTP/1.1 200 OK\r\nServer: secret/1.0\r\nX-Two: a\r\nX-Two: b\r\n";
@@ -17,29 +17,29 @@ async fn named(name: &'static str) -> Upstream {
     .await
 }
 
-fn quiet() -> OnDue {
+fn no_flush() -> GossipWaker {
     Arc::new(|| Box::pin(std::future::ready(())))
 }
 
 impl Gateway {
     /// A proxy with `routes` as the lines below the key, all in front of `upstream`.
-    fn routing(upstream: SocketAddr, routes: &str) -> Self {
+    fn with_routes(upstream: SocketAddr, routes: &str) -> Self {
         Self::start(upstream, &format!("routes:\n{routes}\n"))
     }
 
     async fn get(&self, host: &str, target: &str, fields: &str) -> Message {
         let request = format!("GET {target} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{fields}\r\n");
-        self.ask(&request).await
+        self.send(&request).await
     }
 }
 
 /// What the upstream saw: its first line, behind its name.
-fn seen(response: &Message) -> String {
+fn echoed_line(response: &Message) -> String {
     response.text().lines().next().unwrap_or_default().to_owned()
 }
 
 /// A field that the upstream saw.
-fn seen_field(response: &Message, name: &str) -> Option<String> {
+fn echoed_header(response: &Message, name: &str) -> Option<String> {
     let head = response.text().to_owned();
     Message {
         head,
@@ -55,7 +55,7 @@ async fn the_example_does_what_it_says() {
         .replace("node_id: a\nlisten: 127.0.0.1:8000\n", "")
         .replace("127.0.0.1:9000", &app.address.to_string())
         .replace("127.0.0.1:9001", &canary.address.to_string());
-    let gateway = Gateway::start_with(&yaml, quiet());
+    let gateway = Gateway::start_with(&yaml, no_flush());
     within(async {
         let moved = gateway.get("example.com", "/a?b=c", "").await;
         let location = moved.field("location");
@@ -82,23 +82,23 @@ async fn the_example_does_what_it_says() {
                 "X-Debug: 1\r\nX-Gateway: forged\r\n",
             )
             .await;
-        assert_eq!(seen(&api), "app GET /users?q HTTP/1.1");
-        assert_eq!(seen_field(&api, "x-gateway").as_deref(), Some("weir"));
-        assert_eq!(seen_field(&api, "x-debug"), None);
-        assert_eq!(seen_field(&api, "host").as_deref(), Some("eu.example.com"));
+        assert_eq!(echoed_line(&api), "app GET /users?q HTTP/1.1");
+        assert_eq!(echoed_header(&api, "x-gateway").as_deref(), Some("weir"));
+        assert_eq!(echoed_header(&api, "x-debug"), None);
+        assert_eq!(echoed_header(&api, "host").as_deref(), Some("eu.example.com"));
         assert_eq!(api.field("server"), None);
         assert!(api.field("strict-transport-security").is_some());
 
         for (target, fields) in [("/api/users", "X-Canary: yes\r\n"), ("/api/users?canary=1", "")] {
             let response = gateway.get("www.example.com", target, fields).await;
             assert!(
-                seen(&response).starts_with("canary GET /v2/users"),
+                echoed_line(&response).starts_with("canary GET /v2/users"),
                 "{}",
-                seen(&response)
+                echoed_line(&response)
             );
-            assert_eq!(seen_field(&response, "host").as_deref(), Some("canary.internal"));
+            assert_eq!(echoed_header(&response, "host").as_deref(), Some("canary.internal"));
             assert_eq!(
-                seen_field(&response, "x-forwarded-host").as_deref(),
+                echoed_header(&response, "x-forwarded-host").as_deref(),
                 Some("www.example.com")
             );
         }
@@ -111,18 +111,18 @@ async fn the_example_does_what_it_says() {
         );
 
         let file = gateway.get("any.test", "/users/ann/files/a/b.txt", "").await;
-        assert_eq!(seen(&file), "app GET /files/ann/a/b.txt HTTP/1.1");
-        assert_eq!(seen_field(&file, "host"), Some(app.address.to_string()));
+        assert_eq!(echoed_line(&file), "app GET /files/ann/a/b.txt HTTP/1.1");
+        assert_eq!(echoed_header(&file, "host"), Some(app.address.to_string()));
 
         let site = gateway.get("any.test", "/x", "").await;
-        assert_eq!(seen(&site), "app GET /x HTTP/1.1");
+        assert_eq!(echoed_line(&site), "app GET /x HTTP/1.1");
         assert_eq!(site.field("server").as_deref(), Some("secret/1.0"));
 
         let sign_in =
             "POST /api/session HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
         let mut statuses = Vec::new();
         for _ in 0..6 {
-            statuses.push(gateway.ask(sign_in).await.status());
+            statuses.push(gateway.send(sign_in).await.status());
         }
         assert_eq!(statuses, [200, 200, 200, 200, 200, 429]);
     })
@@ -132,7 +132,7 @@ async fn the_example_does_what_it_says() {
 #[tokio::test]
 async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
     let app = named("app").await;
-    let gateway = Gateway::routing(
+    let gateway = Gateway::with_routes(
         app.address,
         "- {name: admin, path_prefix: /admin, respond: {status: 403}}\n- {name: all, upstream: up}",
     );
@@ -147,7 +147,7 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
         ] {
             let response = gateway.get("h", target, "").await;
             assert_eq!(
-                seen(&response),
+                echoed_line(&response),
                 format!("app GET {forwarded} HTTP/1.1"),
                 "{target}"
             );
@@ -178,7 +178,7 @@ async fn routes_see_one_form_of_a_path_and_upstreams_what_was_written() {
     let gateway = Gateway::start(app.address, yaml);
     within(async {
         let response = gateway.get("h", "/group%2fproject/a%5cb", "").await;
-        assert_eq!(seen(&response), "app GET /group%2fproject/a%5cb HTTP/1.1");
+        assert_eq!(echoed_line(&response), "app GET /group%2fproject/a%5cb HTTP/1.1");
         assert_eq!(gateway.get("h", "/a%00", "").await.status(), 400);
     })
     .await;
@@ -217,7 +217,7 @@ async fn dot_segments_are_forwarded_unless_a_reading_could_bypass_a_route_or_a_r
         let gateway = Gateway::start(app.address, &config);
         let expected = format!("app GET {} HTTP/1.1", if is_kept { sent } else { resolved });
         assert_eq!(
-            seen(&within(gateway.get("h", sent, "")).await),
+            echoed_line(&within(gateway.get("h", sent, "")).await),
             expected,
             "{config}"
         );
@@ -266,7 +266,7 @@ async fn a_route_without_an_upstream_is_limited_like_any_other() {
 #[tokio::test]
 async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
     let app = named("app").await;
-    let gateway = Gateway::routing(
+    let gateway = Gateway::with_routes(
         app.address,
         "- {name: json, path: /json, respond: {status: 201, body: '{}', content_type: application/json}}\n\
          - {name: none, path: /none, respond: {status: 204}}\n\
@@ -291,7 +291,7 @@ async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
             if !request.starts_with("HEAD")
                 && let Some(length) = length
             {
-                response.body = client.exactly(length.parse().unwrap()).await;
+                response.body = client.read_exact(length.parse().unwrap()).await;
             }
             assert_eq!(response.status(), status, "{request}");
             assert_eq!(response.field("content-length").as_deref(), length, "{request}");
@@ -308,7 +308,7 @@ async fn a_fixed_response_has_the_form_that_its_status_and_the_method_allow() {
 #[tokio::test]
 async fn header_changes_see_neither_what_the_client_nominates_nor_each_other() {
     let app = named("app").await;
-    let gateway = Gateway::routing(
+    let gateway = Gateway::with_routes(
         app.address,
         "- name: r\n  upstream: up\n  \
            request_headers: {set: {X-Set: ours}, add: {X-Add: [b, c]}, remove: X-Gone}\n  \
@@ -317,10 +317,10 @@ async fn header_changes_see_neither_what_the_client_nominates_nor_each_other() {
     within(async {
         let fields = "Connection: X-Set, X-Add\r\nX-Set: forged\r\nX-Add: a\r\nX-Gone: 1\r\nX-Gone: 2\r\n";
         let request = format!("GET / HTTP/1.1\r\nHost: h\r\n{fields}\r\n");
-        let response = gateway.ask(&request).await;
-        assert_eq!(seen_field(&response, "x-set").as_deref(), Some("ours"));
-        assert_eq!(seen_field(&response, "x-add").as_deref(), Some("b|c"));
-        assert_eq!(seen_field(&response, "x-gone"), None);
+        let response = gateway.send(&request).await;
+        assert_eq!(echoed_header(&response, "x-set").as_deref(), Some("ours"));
+        assert_eq!(echoed_header(&response, "x-add").as_deref(), Some("b|c"));
+        assert_eq!(echoed_header(&response, "x-gone"), None);
         assert_eq!(response.field("x-two").as_deref(), Some("c"));
         assert_eq!(response.field("server").as_deref(), Some("secret/1.0|weir"));
     })
@@ -333,7 +333,7 @@ async fn a_gateway_that_only_redirects_has_no_upstream_and_keeps_the_scheme_that
         for (trusted, location) in [("127.0.0.1", "https://h/new"), ("10.0.0.1", "http://h/new")] {
             let proxy = format!("proxy:\n  trusted_proxies: [{trusted}]\n");
             let yaml = format!("{proxy}routes: [{{name: r, redirect: {{path: /new}}}}]\n");
-            let gateway = Gateway::start_with(&yaml, quiet());
+            let gateway = Gateway::start_with(&yaml, no_flush());
             let response = gateway.get("h", "/", "X-Forwarded-Proto: https\r\n").await;
             assert_eq!(response.field("location").as_deref(), Some(location), "{trusted}");
         }
@@ -350,8 +350,8 @@ async fn no_field_that_weir_sends_of_its_own_accord_can_be_configured() {
         "{proxy}{limit}upstreams: [{{name: up, targets: ['http://{}']}}]\n",
         app.address
     );
-    let gateway = Gateway::start_with(&yaml, quiet());
-    let response = within(gateway.ask("GET / HTTP/1.1\r\nHost: h\r\nTE: trailers\r\n\r\n")).await;
+    let gateway = Gateway::start_with(&yaml, no_flush());
+    let response = within(gateway.send("GET / HTTP/1.1\r\nHost: h\r\nTE: trailers\r\n\r\n")).await;
     let of_upstream = ["server", "x-two", "date"];
     let mut own = 0;
     for head in [response.text(), &response.head] {
@@ -378,9 +378,9 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
          \x20 - {{name: keeps, paths: [/keep], strip_path: false}}\n  - {{name: root, paths: [/]}}\n",
         upstream.address
     );
-    let converted = weir_kong::convert("kong.yml", &kong, weir_kong::Policies::Followed);
+    let converted = weir_kong::convert("kong.yml", &kong, weir_kong::PolicyMapping::Followed);
     let yaml = format!("node_id: a\nlisten: 127.0.0.1:0\n{}", converted.unwrap().yaml);
-    let gateway = Gateway::run(&yaml, quiet());
+    let gateway = Gateway::run(&yaml, no_flush());
     let forged = "X-Forwarded-Prefix: /outer\r\n";
     for (path, expected) in [
         ("/storage/x", Some("/storage")),
@@ -391,12 +391,12 @@ async fn kong_routes_send_the_stripped_prefix_unless_a_trusted_proxy_has_set_one
     ] {
         let response = within(gateway.get("a", path, forged)).await;
         assert_eq!(
-            seen_field(&response, "x-forwarded-prefix").as_deref(),
+            echoed_header(&response, "x-forwarded-prefix").as_deref(),
             expected,
             "{path}"
         );
     }
     let trusting = yaml.replace("header_case: title", "trusted_proxies: 127.0.0.1");
-    let response = within(Gateway::run(&trusting, quiet()).get("a", "/storage/x", forged)).await;
-    assert_eq!(seen_field(&response, "x-forwarded-prefix").unwrap(), "/outer");
+    let response = within(Gateway::run(&trusting, no_flush()).get("a", "/storage/x", forged)).await;
+    assert_eq!(echoed_header(&response, "x-forwarded-prefix").unwrap(), "/outer");
 }

@@ -8,7 +8,7 @@ impl Gateway {
     /// What becomes of a request for `path`: what its upstream was asked for, or the status and what the client is told.
     pub(crate) async fn outcome(&self, path: &str) -> Result<String, (u16, String)> {
         let request = format!("GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n");
-        let response = self.ask(&request).await;
+        let response = self.send(&request).await;
         if response.status() != 200 {
             let message = response.json()["message"].as_str().unwrap_or_default().to_owned();
             return Err((response.status(), message));
@@ -20,7 +20,7 @@ impl Gateway {
 
 #[tokio::test]
 async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = "routes:\n\
          - {name: api, path_prefix: /api, upstream: up}\n\
          - {name: v1, path_prefix: /v1, upstream: up, rewrite: {prefix: /v2}}\n\
@@ -49,7 +49,7 @@ async fn paths_with_encoded_slashes_reach_their_server_as_they_were_written() {
 
 #[tokio::test]
 async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let settings = "\
          limits: {deny: ['path:/files/a/secret']}\n\
          rules:\n  - {name: r, windows: 1000/year, exempt: ['path:/files/a/free']}\n\
@@ -84,7 +84,7 @@ async fn no_encoded_slash_gets_past_a_route_a_rule_or_a_rewrite() {
 
 #[tokio::test]
 async fn a_limit_by_path_counts_an_encoded_slash_as_a_slash() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let rules = "rules:\n  - {name: r, by: path, windows: 2/year}\n";
     let gateway = Gateway::start(upstream.address, rules);
     within(async {

@@ -11,16 +11,16 @@ use crate::tests::*;
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// A server that notes what it is asked, and never answers.
-async fn listening() -> (Upstream, Arc<Mutex<Vec<Message>>>) {
+async fn silent_recorder() -> (Upstream, Arc<Mutex<Vec<Message>>>) {
     let heard = Arc::new(Mutex::new(Vec::new()));
     let notes = Arc::clone(&heard);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let notes = Arc::clone(&notes);
         async move {
             while let Some(mut request) = peer.head().await {
                 let length = request.field("content-length");
                 let length = length.map_or(0, |length| length.parse().unwrap());
-                request.body = peer.exactly(length).await;
+                request.body = peer.read_exact(length).await;
                 notes.lock().unwrap().push(request);
             }
         }
@@ -39,7 +39,7 @@ fn mirroring(app: SocketAddr, shadow: SocketAddr, more: &str) -> Gateway {
 }
 
 /// Copies that were sent, and those that were not made.
-fn copies(gateway: &Gateway) -> [u64; 2] {
+fn mirror_counts(gateway: &Gateway) -> [u64; 2] {
     ["mirrored_requests", "mirrored_requests_refused"].map(|name| {
         let metric = ProxyMetrics::METRICS.iter().find(|metric| metric.name == name);
         let mut count = 0;
@@ -54,12 +54,12 @@ fn copies(gateway: &Gateway) -> [u64; 2] {
 
 #[tokio::test]
 async fn a_mirror_gets_what_the_upstream_gets_and_nobody_waits_for_it() {
-    let (app, (shadow, heard)) = (Upstream::mirror().await, listening().await);
+    let (app, (shadow, heard)) = (Upstream::echo().await, silent_recorder().await);
     let more = "mirror: shadow, rewrite: {path: /new}, request_headers: {set: {X-A: b}}";
     let gateway = mirroring(app.address, shadow.address, more);
     within(async {
         let post = "POST /old?q HTTP/1.1\r\nHost: h.test\r\nContent-Length: 5\r\n\r\nhello";
-        let response = gateway.ask(post).await;
+        let response = gateway.send(post).await;
         assert_eq!(response.status(), 200);
         eventually("the mirror has it", async || !heard.lock().unwrap().is_empty()).await;
         let copy = heard.lock().unwrap().remove(0);
@@ -77,15 +77,15 @@ async fn a_mirror_gets_what_the_upstream_gets_and_nobody_waits_for_it() {
 #[tokio::test]
 async fn chunks_are_copied_as_a_whole_and_what_is_larger_than_is_kept_is_not_copied() {
     let (app, (shadow, heard)) = (
-        Upstream::play(|mut peer, _| async move {
+        Upstream::spawn(|mut peer, _| async move {
             while peer.head().await.is_some() {
                 while peer.chunk().await.is_some() {}
-                assert_eq!(peer.exactly(2).await, b"\r\n");
+                assert_eq!(peer.read_exact(2).await, b"\r\n");
                 peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
             }
         })
         .await,
-        listening().await,
+        silent_recorder().await,
     );
     let gateway = mirroring(app.address, shadow.address, "mirror: [shadow]");
     let head = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -94,10 +94,10 @@ async fn chunks_are_copied_as_a_whole_and_what_is_larger_than_is_kept_is_not_cop
             "3\r\nsix\r\n3\r\nsix\r\n0\r\n\r\n",
             "2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n",
         ] {
-            assert_eq!(gateway.ask(&format!("{head}{chunks}")).await.status(), 200);
+            assert_eq!(gateway.send(&format!("{head}{chunks}")).await.status(), 200);
         }
         eventually("one is copied, and one is not", async || {
-            copies(&gateway) == [1, 1]
+            mirror_counts(&gateway) == [1, 1]
         })
         .await;
         eventually("the mirror has it", async || !heard.lock().unwrap().is_empty()).await;
@@ -108,8 +108,8 @@ async fn chunks_are_copied_as_a_whole_and_what_is_larger_than_is_kept_is_not_cop
 
 #[tokio::test]
 async fn a_mirror_that_hangs_or_is_gone_harms_no_request_and_gets_no_more_than_so_many() {
-    let app = Upstream::mirror().await;
-    let (shadow, heard) = listening().await;
+    let app = Upstream::echo().await;
+    let (shadow, heard) = silent_recorder().await;
     let gateway = mirroring(app.address, shadow.address, "mirror: {upstream: shadow}");
     within(async {
         let mut client = gateway.connect().await;
@@ -117,34 +117,34 @@ async fn a_mirror_that_hangs_or_is_gone_harms_no_request_and_gets_no_more_than_s
             client.send(GET).await;
             assert_eq!(client.receive().await.status(), 200);
         }
-        eventually("all but ten are copied", async || copies(&gateway) == [100, 10]).await;
+        eventually("all but ten are copied", async || mirror_counts(&gateway) == [100, 10]).await;
         eventually("the mirror has them", async || heard.lock().unwrap().len() == 100).await;
     })
     .await;
-    let gateway = mirroring(app.address, refusing().await, "mirror: shadow");
-    assert_eq!(within(gateway.ask(GET)).await.status(), 200);
+    let gateway = mirroring(app.address, closed_address().await, "mirror: shadow");
+    assert_eq!(within(gateway.send(GET)).await.status(), 200);
 }
 
 #[tokio::test]
 async fn a_mirror_gets_its_share_and_its_answers_are_read_so_that_connections_stay() {
-    let (app, shadow) = (Upstream::mirror().await, Upstream::mirror().await);
+    let (app, shadow) = (Upstream::echo().await, Upstream::echo().await);
     for (share, least, most) in [("0", 0, 0), ("1", 20, 20), ("0.5", 1, 19)] {
         let more = format!("mirror: [{{upstream: shadow, share: {share}}}]");
         let gateway = mirroring(app.address, shadow.address, &more);
         let before = shadow.connections();
         within(async {
             for asked in 1..=20 {
-                assert_eq!(gateway.ask(GET).await.status(), 200);
+                assert_eq!(gateway.send(GET).await.status(), 200);
                 if share == "1" {
                     let is_over = async || {
-                        copies(&gateway)[0] == asked && gateway.metrics().upstreams[1].in_flight == 0
+                        mirror_counts(&gateway)[0] == asked && gateway.metrics().upstreams[1].in_flight == 0
                     };
                     eventually("the copy is answered", is_over).await;
                 }
             }
         })
         .await;
-        let [sent, refused] = copies(&gateway);
+        let [sent, refused] = mirror_counts(&gateway);
         assert!((least..=most).contains(&sent) && refused == 0, "{share}: {sent}");
         if share == "1" {
             assert_eq!(shadow.connections() - before, 1);

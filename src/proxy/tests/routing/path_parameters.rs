@@ -19,7 +19,7 @@ async fn result(gateway: &Gateway, path: &str) -> String {
 
 /// `=` expects the path unchanged.
 async fn assert_results(config: &str, expected: &[(&str, &str)]) {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
     for (path, expected) in expected {
         let expected = if *expected == "=" { path } else { expected };
@@ -58,7 +58,7 @@ async fn parameters_skip_no_restriction_and_pass_on_open_paths() {
         ("/a%3Bb", "="),
     ];
     assert_results(config, &expected).await;
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = Gateway::start(upstream.address, &config.replace("CLOSED", CLOSED));
     let response = get(&gateway, "/admin;jsessionid=1", "X-Api-Key: acme-key").await;
     assert!(response.text().starts_with("GET /admin;jsessionid=1 "));
@@ -282,7 +282,7 @@ fn generated_config(routes: &[(Condition, Policy)]) -> String {
 #[tokio::test]
 async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
     use Policy::{Closed, Fixed, Limited, Open};
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let (mut forwarded, mut rejected) = (0, 0);
     for seed in 0..60 {
         let rng = &mut StdRng::seed_from_u64(seed);
@@ -326,7 +326,7 @@ async fn no_kind_of_server_serves_a_path_without_its_restrictions() {
             }
             let target = response.text().split(' ').nth(1).unwrap();
             assert!(
-                path.contains("/.") || target == weir_config::request::path::rooted(&path),
+                path.contains("/.") || target == weir_config::request::path::with_leading_slash(&path),
                 "seed {seed}: {path}"
             );
             for steps in SERVERS {

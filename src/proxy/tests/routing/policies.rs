@@ -5,7 +5,7 @@ use crate::tests::*;
 const EXAMPLE: &str = include_str!("../../../../docs/examples/plugins.yaml");
 
 async fn example() -> (Gateway, Upstream) {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = EXAMPLE
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9000", &upstream.address.to_string());
@@ -36,7 +36,7 @@ async fn a_page_of_a_named_site_may_call_and_read_even_what_the_limit_says() {
         };
         // More than the limit admits: they are not counted.
         for _ in 0..5 {
-            let answer = gateway.ask(&preflight("https://shop.example.com")).await;
+            let answer = gateway.send(&preflight("https://shop.example.com")).await;
             assert_eq!((answer.status(), answer.text()), (200, ""));
             for (name, value) in [
                 ("access-control-allow-origin", "https://shop.example.com"),
@@ -50,13 +50,13 @@ async fn a_page_of_a_named_site_may_call_and_read_even_what_the_limit_says() {
                 assert_eq!(answer.field(name).as_deref(), Some(value), "{name}");
             }
         }
-        let strange = gateway.ask(&preflight("https://example.com.evil.test")).await;
+        let strange = gateway.send(&preflight("https://example.com.evil.test")).await;
         assert_eq!(strange.field("access-control-allow-origin"), None);
         assert_eq!(strange.field("access-control-allow-credentials"), None);
 
         let get = |origin: &str| request("GET /api/x", &from(origin), "");
         for expected in [200, 200, 200, 429] {
-            let answer = gateway.ask(&get("https://www.example.com")).await;
+            let answer = gateway.send(&get("https://www.example.com")).await;
             assert_eq!(answer.status(), expected);
             let allowed = answer.field("access-control-allow-origin");
             assert_eq!(allowed.as_deref(), Some("https://www.example.com"));
@@ -80,7 +80,7 @@ async fn only_addresses_that_may_call_do() {
             ("192.0.2.1", 403),
             ("2001:db8::1", 403),
         ] {
-            let answer = gateway.ask(&by(client)).await;
+            let answer = gateway.send(&by(client)).await;
             assert_eq!(answer.status(), expected, "{client}");
             if expected == 403 {
                 assert!(
@@ -99,14 +99,14 @@ async fn only_addresses_that_may_call_do() {
 async fn a_larger_body_is_refused_whether_or_not_its_length_is_told() {
     let (gateway, _upstream) = example().await;
     within(async {
-        let fits = gateway.ask(&request("POST /", "", &"x".repeat(1000))).await;
+        let fits = gateway.send(&request("POST /", "", &"x".repeat(1000))).await;
         assert_eq!(fits.status(), 200);
-        let told = gateway.ask(&request("POST /", "", &"x".repeat(1001))).await;
+        let told = gateway.send(&request("POST /", "", &"x".repeat(1001))).await;
         assert_eq!(told.status(), 413);
         let head =
             "POST / HTTP/1.1\r\nHost: a\r\nX-Forwarded-Proto: https\r\nTransfer-Encoding: chunked\r\n\r\n";
         let chunk = format!("3e9\r\n{}\r\n0\r\n\r\n", "x".repeat(1001));
-        assert_eq!(gateway.ask(&format!("{head}{chunk}")).await.status(), 413);
+        assert_eq!(gateway.send(&format!("{head}{chunk}")).await.status(), 413);
     })
     .await;
 }
@@ -117,7 +117,7 @@ async fn a_request_keeps_its_name_or_gets_one_and_its_query_and_fields_are_chang
     within(async {
         let line = "GET /search?q=a+b&debug=1&page=2";
         let fields = "X-Correlation-Id: mine\r\nX-Token: t\r\n";
-        let named = gateway.ask(&request(line, fields, "")).await;
+        let named = gateway.send(&request(line, fields, "")).await;
         assert_eq!(named.field("x-correlation-id").as_deref(), Some("mine"));
         let seen = named.text();
         for part in [
@@ -128,12 +128,12 @@ async fn a_request_keeps_its_name_or_gets_one_and_its_query_and_fields_are_chang
         ] {
             assert!(seen.contains(part), "{part} in {seen}");
         }
-        let unnamed = gateway.ask(&request("GET /", "", "")).await;
+        let unnamed = gateway.send(&request("GET /", "", "")).await;
         let name = unnamed.field("x-correlation-id").unwrap();
         assert_eq!(name.len(), 36);
         assert!(unnamed.text().contains(&format!("x-correlation-id: {name}\r\n")));
 
-        let plain = gateway.ask("GET /a?b HTTP/1.1\r\nHost: a.test\r\n\r\n").await;
+        let plain = gateway.send("GET /a?b HTTP/1.1\r\nHost: a.test\r\n\r\n").await;
         let location = plain.field("location");
         assert_eq!(
             (plain.status(), location.as_deref()),
@@ -145,7 +145,7 @@ async fn a_request_keeps_its_name_or_gets_one_and_its_query_and_fields_are_chang
 
 #[tokio::test]
 async fn any_site_may_read_without_credentials_and_upstreams_do_not_overrule_it() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.head().await.is_some() {
             let own = "Access-Control-Allow-Origin: https://evil.test\r\nAccess-Control-Allow-Credentials: true\r\n";
             peer.send(&format!("HTTP/1.1 200 OK\r\n{own}Content-Length: 0\r\n\r\n")).await;
@@ -157,13 +157,13 @@ async fn any_site_may_read_without_credentials_and_upstreams_do_not_overrule_it(
     let gateway = Gateway::start(upstream.address, routes);
     within(async {
         let fields = "Origin: https://evil.test\r\n";
-        let open = gateway.ask(&request("GET /open", fields, "")).await;
+        let open = gateway.send(&request("GET /open", fields, "")).await;
         assert_eq!(open.field("access-control-allow-origin").as_deref(), Some("*"));
         assert_eq!(open.field("access-control-allow-credentials"), None);
-        let own = gateway.ask(&request("GET /", fields, "")).await;
+        let own = gateway.send(&request("GET /", fields, "")).await;
         assert_eq!(own.field("access-control-allow-origin"), None);
         let asked = format!("{fields}Access-Control-Request-Method: PUT\r\n");
-        let preflight = gateway.ask(&request("OPTIONS /", &asked, "")).await;
+        let preflight = gateway.send(&request("OPTIONS /", &asked, "")).await;
         let allowed = preflight.field("access-control-allow-origin");
         assert_eq!(
             allowed.as_deref(),
@@ -176,7 +176,7 @@ async fn any_site_may_read_without_credentials_and_upstreams_do_not_overrule_it(
 
 #[tokio::test]
 async fn a_route_for_one_label_below_a_host_overrides_the_forwarded_scheme() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "node_id: a\nlisten: 127.0.0.1:0\nupstreams: [{{name: up, targets: ['http://{}']}}]\n\
          routes: [{{name: r, hosts: ['?.test'], upstream: up, request_headers: {{set: {{X-Forwarded-Proto: ftp}}}}}}]\n",
@@ -184,12 +184,12 @@ async fn a_route_for_one_label_below_a_host_overrides_the_forwarded_scheme() {
     );
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     within(async {
-        let answer = gateway.ask(&request("GET /", "", "")).await;
+        let answer = gateway.send(&request("GET /", "", "")).await;
         let seen = answer.text().to_ascii_lowercase();
         assert!(seen.contains("x-forwarded-proto: ftp"), "{seen}");
         assert_eq!(seen.matches("x-forwarded-proto").count(), 1, "{seen}");
         let deeper = gateway
-            .ask(&request("GET /", "", "").replace("a.test", "b.a.test"))
+            .send(&request("GET /", "", "").replace("a.test", "b.a.test"))
             .await;
         assert_eq!(deeper.status(), 404);
     })
@@ -206,7 +206,7 @@ async fn a_cors_wildcard_allows_the_requested_method() {
         "",
     );
     within(async {
-        let answer = gateway.ask(&preflight).await;
+        let answer = gateway.send(&preflight).await;
         assert_eq!(
             answer.field("access-control-allow-methods").as_deref(),
             Some("PUT")

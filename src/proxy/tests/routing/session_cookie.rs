@@ -16,7 +16,7 @@ async fn a_new_cookie_leads_to_the_same_endpoint_on_every_node() {
                 .await;
             }
         };
-        pods.push(Upstream::play(respond).await);
+        pods.push(Upstream::spawn(respond).await);
     }
     let targets: Vec<_> = pods.iter().map(|pod| format!("http://{}", pod.address)).collect();
     let yaml = format!(
@@ -27,13 +27,13 @@ async fn a_new_cookie_leads_to_the_same_endpoint_on_every_node() {
     let mut used = BTreeSet::new();
     for _ in 0..40 {
         let new = first
-            .ask("GET / HTTP/1.1\r\nHost: a.test\r\nCookie: route=x\r\n\r\n")
+            .send("GET / HTTP/1.1\r\nHost: a.test\r\nCookie: route=x\r\n\r\n")
             .await;
         assert!(new.head.contains("own=1"), "{}", new.head);
         let (_, rest) = new.head.split_once("Route=").unwrap();
         let (value, _) = rest.split_once("; Path=/; HttpOnly\r\n").unwrap();
         let request = format!("GET / HTTP/1.1\r\nHost: a.test\r\nCookie: a=b; Route={value}\r\n\r\n");
-        let known = second.ask(&request).await;
+        let known = second.send(&request).await;
         assert_eq!(known.text(), new.text());
         assert!(!known.head.contains("Route="));
         used.insert(new.text().to_owned());

@@ -24,7 +24,7 @@ async fn requests_are_shared_by_weight_and_one_that_does_not_exist_answers_for_i
     let mut refused = 0;
     within(async {
         for _ in 0..20 {
-            let response = gateway.ask(GET).await;
+            let response = gateway.send(GET).await;
             if response.status() == 500 {
                 let message = "no upstream available for this route";
                 assert_eq!(response.json()["message"], message);
@@ -33,7 +33,7 @@ async fn requests_are_shared_by_weight_and_one_that_does_not_exist_answers_for_i
         }
     })
     .await;
-    assert_eq!((a.asked(), b.asked(), refused), (12, 4, 4));
+    assert_eq!((a.requests(), b.requests(), refused), (12, 4, 4));
 }
 
 #[tokio::test]
@@ -46,14 +46,14 @@ async fn a_route_whose_upstreams_have_no_weight_answers_500() {
     ] {
         let routes = format!("routes: [{{name: r, upstreams: {parts}}}]\n");
         let gateway = start(&(upstreams(a.upstream.address, a.upstream.address) + &routes));
-        assert_eq!(within(gateway.ask(GET)).await.status(), 500, "{parts}");
+        assert_eq!(within(gateway.send(GET)).await.status(), 500, "{parts}");
     }
-    assert_eq!(a.asked(), 0);
+    assert_eq!(a.requests(), 0);
 }
 
 #[tokio::test]
 async fn one_of_several_upstreams_sees_changes_of_its_own_after_those_of_the_route() {
-    let (a, b) = (Upstream::mirror().await, Upstream::mirror().await);
+    let (a, b) = (Upstream::echo().await, Upstream::echo().await);
     let parts = "upstreams: [a, {name: b, request_headers: {set: {X-To: canary}, remove: X-Route}}]";
     let routes =
         format!("routes: [{{name: r, {parts}, request_headers: {{set: {{X-To: all, X-Route: r}}}}}}]\n");
@@ -61,7 +61,7 @@ async fn one_of_several_upstreams_sees_changes_of_its_own_after_those_of_the_rou
     let mut seen = Vec::new();
     within(async {
         for _ in 0..2 {
-            let response = gateway.ask(GET).await;
+            let response = gateway.send(GET).await;
             let head = response.text().to_owned();
             let head = Message {
                 head,
@@ -85,11 +85,11 @@ async fn limits_metrics_and_the_log_go_by_the_upstream_that_was_chosen() {
     let rules = "rules:\n  - {name: each, by: upstream, windows: 2/year}\n  - {name: b, upstream: b, windows: 1/year}\n";
     let routes = "routes: [{name: r, upstreams: [a, b]}]\n";
     let yaml = upstreams(a.upstream.address, b.upstream.address) + rules + routes;
-    let (gateway, lines) = run_logged(&with_head(&yaml));
+    let (gateway, lines) = run_logged(&with_defaults(&yaml));
     let mut served = Vec::new();
     within(async {
         for _ in 0..8 {
-            let status = gateway.ask(GET).await.status();
+            let status = gateway.send(GET).await.status();
             let line = next(&lines);
             served.push((line["upstream"].as_str().unwrap().to_owned(), status));
         }
@@ -129,19 +129,19 @@ async fn what_is_refused_before_it_has_an_upstream_takes_nobodys_turn() {
     within(async {
         for _ in 0..4 {
             let refused = "GET / HTTP/1.1\r\nHost: a\r\nUser-Agent: bad\r\n\r\n";
-            assert_eq!(gateway.ask(refused).await.status(), 403);
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(refused).await.status(), 403);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
     })
     .await;
-    assert_eq!((a.asked(), b.asked()), (2, 2));
+    assert_eq!((a.requests(), b.requests()), (2, 2));
 }
 
 #[tokio::test]
 async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
     let released = Arc::new(Notify::new());
     let waits = Arc::clone(&released);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let waits = Arc::clone(&waits);
         async move {
             while peer.head().await.is_some() {
@@ -160,7 +160,7 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
     ));
     let ask = async |path: &str| {
         gateway
-            .ask(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
+            .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
             .await
     };
     within(async {
@@ -189,7 +189,7 @@ async fn a_route_may_give_its_upstream_less_time_or_all_that_it_takes() {
 async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
     let released = Arc::new(tokio::sync::Semaphore::new(0));
     let waits = Arc::clone(&released);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let waits = Arc::clone(&waits);
         async move {
             peer.head().await;
@@ -214,7 +214,7 @@ async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
             .send(&format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n"))
             .await;
         client.head().await.unwrap();
-        assert_eq!(client.exactly(4).await, b"half");
+        assert_eq!(client.read_exact(4).await, b"half");
         client
     };
     within(async {
@@ -223,7 +223,7 @@ async fn the_idle_timeout_of_a_route_overrides_that_of_its_upstream() {
         assert!(begin("/short").await.is_at_end().await);
         released.add_permits(3);
         for mut client in patient {
-            assert_eq!(client.exactly(4).await, b"rest");
+            assert_eq!(client.read_exact(4).await, b"rest");
         }
     })
     .await;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::Request;
 use http_body_util::Empty;
 
-use super::shutdown::held_back;
+use super::shutdown::gated_upstream;
 use crate::server::reload::ReloadError;
 use crate::tests::*;
 
@@ -25,18 +25,18 @@ async fn connect(address: SocketAddr) -> Peer {
     Peer::new(TcpStream::connect(address).await.unwrap())
 }
 
-const TWO: &str = "127.0.0.1:0, {address: '127.0.0.1:0', name: second}";
+const TWO_LISTENERS: &str = "127.0.0.1:0, {address: '127.0.0.1:0', name: second}";
 
 #[tokio::test]
 async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at_a_stop() {
-    let (upstream, asked, go) = held_back().await;
+    let (upstream, asked, go) = gated_upstream().await;
     let proxy = "proxy: {workers: 2}\n";
     let mut gateway = run(&yaml("127.0.0.1:0", upstream.address, proxy));
     let first = gateway.address();
     within(async {
         let mut kept = connect(first).await;
-        let both = yaml(TWO, upstream.address, proxy);
-        gateway.reload_whole(&both).await.unwrap();
+        let both = yaml(TWO_LISTENERS, upstream.address, proxy);
+        gateway.reload_raw(&both).await.unwrap();
         let [stays, second] = gateway.proxy.addresses() else {
             panic!("two listeners")
         };
@@ -55,7 +55,7 @@ async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at
         asked.notified().await;
 
         gateway
-            .reload_whole(&yaml("127.0.0.1:0", upstream.address, proxy))
+            .reload_raw(&yaml("127.0.0.1:0", upstream.address, proxy))
             .await
             .unwrap();
         assert_eq!(gateway.proxy.addresses(), [first]);
@@ -85,9 +85,9 @@ async fn a_listener_that_a_reload_adds_serves_and_one_that_it_removes_ends_as_at
 
 #[tokio::test]
 async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_timeout() {
-    let (upstream, asked, _go) = held_back().await;
+    let (upstream, asked, _go) = gated_upstream().await;
     let proxy = "proxy: {workers: 1, drain_timeout: 50ms}\n";
-    let mut gateway = run(&yaml(TWO, upstream.address, proxy));
+    let mut gateway = run(&yaml(TWO_LISTENERS, upstream.address, proxy));
     let [first, second] = [0, 1].map(|place| gateway.proxy.addresses()[place]);
     within(async {
         let mut elsewhere = connect(first).await;
@@ -97,7 +97,7 @@ async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_time
         busy.send(GET).await;
         asked.notified().await;
         let one = yaml("127.0.0.1:0", upstream.address, proxy);
-        gateway.reload_whole(&one).await.unwrap();
+        gateway.reload_raw(&one).await.unwrap();
         assert!(busy.is_at_end().await);
         eventually("one connection is open", async || {
             gateway.metrics().connections == 1
@@ -109,25 +109,25 @@ async fn what_is_in_flight_on_a_removed_listener_is_cut_off_after_the_drain_time
 
 #[tokio::test]
 async fn an_address_in_use_refuses_a_reload_as_a_whole_and_is_named() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let stranger = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let taken = stranger.local_addr().unwrap().to_string();
     let mut gateway = run(&yaml("127.0.0.1:0", upstream.address, ""));
     let listen = format!("'127.0.0.1:0', '127.0.0.1:0', '{taken}'");
     let gone = "routes: [{name: gone, respond: {status: 410}}]\n";
     let error = gateway
-        .reload_whole(&yaml(&listen, upstream.address, gone))
+        .reload_raw(&yaml(&listen, upstream.address, gone))
         .await
         .unwrap_err();
     assert!(matches!(error, ReloadError::Listen { .. }), "{error}");
     assert!(error.to_string().contains(&taken), "{error}");
-    assert_eq!(gateway.ask(GET).await.status(), 200);
+    assert_eq!(gateway.send(GET).await.status(), 200);
     assert_eq!(gateway.proxy.addresses().len(), 1);
 }
 
 #[tokio::test]
 async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_then() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let routes = "routes:\n- {name: own, listeners: inner, respond: {body: inner}}\n\
          - {name: all, path: /all, respond: {body: all}}\n";
     let named = |names: [&str; 2]| {
@@ -143,7 +143,7 @@ async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_th
             (["inner", "outer"], [200, 404]),
             (["inner", "other"], [200, 404]),
         ] {
-            gateway.reload_whole(&named(names)).await.unwrap();
+            gateway.reload_raw(&named(names)).await.unwrap();
             for (client, expected) in clients.iter_mut().zip(expected) {
                 client.send(GET).await;
                 assert_eq!(client.receive().await.status(), expected, "{names:?}");
@@ -157,11 +157,11 @@ async fn requests_go_by_the_routes_of_their_listener_whatever_it_is_called_by_th
 
 /// Clients wait in the backlog until a node knows the counts of others.
 #[tokio::test]
-async fn who_waits_at_a_listener_that_is_removed_is_answered_by_its_last_routes() {
-    let upstream = Upstream::mirror().await;
+async fn clients_waiting_at_a_removed_listener_are_served_by_its_last_routes() {
+    let upstream = Upstream::echo().await;
     let routes = "routes: [{name: own, listeners: second, respond: {body: own}}]\n";
-    let shared = wired(
-        &yaml(TWO, upstream.address, routes),
+    let shared = build_shared(
+        &yaml(TWO_LISTENERS, upstream.address, routes),
         Arc::new(|| Box::pin(std::future::ready(()))),
     );
     let shared = Arc::new(shared);
@@ -173,7 +173,7 @@ async fn who_waits_at_a_listener_that_is_removed_is_answered_by_its_last_routes(
         let mut client = connect(second).await;
         client.send(GET).await;
         let one = yaml("127.0.0.1:0", upstream.address, "");
-        gateway.reload_whole(&one).await.unwrap();
+        gateway.reload_raw(&one).await.unwrap();
         assert_eq!(client.receive().await.text(), "own");
         assert!(client.is_at_end().await);
     })
@@ -182,7 +182,7 @@ async fn who_waits_at_a_listener_that_is_removed_is_answered_by_its_last_routes(
 
 #[tokio::test]
 async fn there_may_be_no_listener_for_a_while() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let text = yaml("127.0.0.1:0", upstream.address, "");
     let mut gateway = run(&text);
     let mut none = Config::from_yaml("test", &text).unwrap();
@@ -195,8 +195,8 @@ async fn there_may_be_no_listener_for_a_while() {
             TcpStream::connect(former).await.is_err()
         })
         .await;
-        gateway.reload_whole(&text).await.unwrap();
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        gateway.reload_raw(&text).await.unwrap();
+        assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
 }

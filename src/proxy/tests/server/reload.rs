@@ -16,11 +16,11 @@ use crate::tests::*;
 const GET: &str = "GET / HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 const RELOADS: usize = 100;
 /// Requests that are answered between two reloads, at least.
-const REQUESTS_BETWEEN: usize = 100;
+const REQUESTS_PER_RELOAD: usize = 100;
 
 /// An upstream that answers with `text`.
-async fn saying(text: &'static str) -> Upstream {
-    Upstream::play(move |mut peer, _| async move {
+async fn fixed_upstream(text: &'static str) -> Upstream {
+    Upstream::spawn(move |mut peer, _| async move {
         while peer.head().await.is_some() {
             let length = text.len();
             peer.send(&format!(
@@ -33,7 +33,7 @@ async fn saying(text: &'static str) -> Upstream {
 }
 
 /// Every request goes to `upstream`, called `name`.
-fn all_to(name: &str, upstream: SocketAddr) -> String {
+fn route_all_to(name: &str, upstream: SocketAddr) -> String {
     format!(
         "upstreams: [{{name: {name}, targets: ['http://{upstream}']}}]\n\
          routes: [{{name: all, path_prefix: /, upstream: {name}}}]\n"
@@ -46,10 +46,10 @@ fn gateway(yaml: &str) -> Gateway {
 
 impl Gateway {
     async fn reload(&mut self, yaml: &str) -> Result<(), ReloadError> {
-        self.reload_whole(&with_head(yaml)).await
+        self.reload_raw(&with_defaults(yaml)).await
     }
 
-    pub(crate) async fn reload_whole(&mut self, yaml: &str) -> Result<(), ReloadError> {
+    pub(crate) async fn reload_raw(&mut self, yaml: &str) -> Result<(), ReloadError> {
         let config = Config::from_yaml("test", yaml).unwrap_or_else(|errors| panic!("{errors}"));
         within(self.proxy.reload(config)).await
     }
@@ -58,77 +58,77 @@ impl Gateway {
 /// What clients that send without a pause have seen.
 #[derive(Default)]
 struct Load {
-    answered: [AtomicUsize; 2],
-    is_over: AtomicBool,
+    responses: [AtomicUsize; 2],
+    is_stopped: AtomicBool,
 }
 
 impl Load {
-    fn note(&self, status: u16, body: &[u8]) {
+    fn record(&self, status: u16, body: &[u8]) {
         assert_eq!(status, 200, "{}", String::from_utf8_lossy(body));
         let upstream = match body {
             b"a" => 0,
             b"b" => 1,
             other => panic!("no upstream says {other:?}"),
         };
-        self.answered[upstream].fetch_add(1, SeqCst);
+        self.responses[upstream].fetch_add(1, SeqCst);
     }
 
-    fn answered(&self) -> usize {
-        self.answered.iter().map(|count| count.load(SeqCst)).sum()
+    fn responses(&self) -> usize {
+        self.responses.iter().map(|count| count.load(SeqCst)).sum()
     }
 
-    async fn over_http1(self: Arc<Self>, mut client: Peer) {
-        while !self.is_over.load(SeqCst) {
+    async fn run_http1(self: Arc<Self>, mut client: Peer) {
+        while !self.is_stopped.load(SeqCst) {
             client.send(GET).await;
             let answer = client.receive().await;
-            self.note(answer.status(), &answer.body);
+            self.record(answer.status(), &answer.body);
         }
     }
 
-    async fn over_http2(self: Arc<Self>, stream: TcpStream) {
+    async fn run_http2(self: Arc<Self>, stream: TcpStream) {
         let (mut sender, connection) = http2::handshake(TokioExecutor::new(), TokioIo::new(stream))
             .await
             .unwrap();
         tokio::spawn(connection);
-        while !self.is_over.load(SeqCst) {
+        while !self.is_stopped.load(SeqCst) {
             let request = Request::get("http://shop.test/");
             let request = request.body(Empty::<Bytes>::new()).unwrap();
             let answer = sender.send_request(request).await.unwrap();
             let status = answer.status().as_u16();
             let body = answer.into_body().collect().await.unwrap().to_bytes();
-            self.note(status, &body);
+            self.record(status, &body);
         }
     }
 }
 
 #[tokio::test]
 async fn a_reload_opens_the_access_log_anew_so_that_it_can_be_rotated() {
-    let upstream = saying("a").await;
+    let upstream = fixed_upstream("a").await;
     let folder = tempfile::tempdir().unwrap();
     let (path, moved) = (folder.path().join("access"), folder.path().join("access.1"));
-    let yaml = with_head(&format!(
+    let yaml = with_defaults(&format!(
         "access_log: {{format: text, path: {}}}\n{}",
         path.display(),
-        all_to("a", upstream.address)
+        route_all_to("a", upstream.address)
     ));
-    let shared = wired(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_shared(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     let log = AccessLog::open(&shared.config().access_log).unwrap();
     let mut gateway = Gateway::serve(shared.with_access_log(log));
     let has = async |file: &std::path::Path, request: &str| {
         let text = std::fs::read_to_string(file).unwrap_or_default();
         text.lines().count() == 1 && text.contains(request)
     };
-    within(gateway.ask("GET /before HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    within(gateway.send("GET /before HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     eventually("the first is written", async || has(&path, "/before").await).await;
     std::fs::rename(&path, &moved).unwrap();
-    gateway.reload_whole(&yaml).await.unwrap();
-    within(gateway.ask("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    gateway.reload_raw(&yaml).await.unwrap();
+    within(gateway.send("GET /after HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     eventually("the next is in a new file", async || has(&path, "/after").await).await;
     assert!(has(&moved, "/before").await);
 
     let off = yaml.replace("format: text", "format: off");
-    gateway.reload_whole(&off).await.unwrap();
-    within(gateway.ask("GET /unseen HTTP/1.1\r\nHost: a\r\n\r\n")).await;
+    gateway.reload_raw(&off).await.unwrap();
+    within(gateway.send("GET /unseen HTTP/1.1\r\nHost: a\r\n\r\n")).await;
     // Whatever is still to be written is written by then.
     gateway.proxy.stop(Duration::ZERO).await;
     assert!(has(&path, "/after").await, "it was switched off");
@@ -136,38 +136,38 @@ async fn a_reload_opens_the_access_log_anew_so_that_it_can_be_rotated() {
 
 #[tokio::test]
 async fn no_request_fails_over_a_hundred_reloads_under_load() {
-    let (a, b) = (saying("a").await, saying("b").await);
+    let (a, b) = (fixed_upstream("a").await, fixed_upstream("b").await);
     let whole = |routes| format!("node_id: n1\nlisten: [127.0.0.1:0]\nproxy: {{workers: 2}}\n{routes}");
-    let editions = [all_to("a", a.address), all_to("b", b.address)].map(whole);
+    let editions = [route_all_to("a", a.address), route_all_to("b", b.address)].map(whole);
     let mut gateway = Gateway::run(&editions[0], Arc::new(|| Box::pin(std::future::ready(()))));
     let first = Arc::downgrade(&gateway.shared);
     let load = Arc::<Load>::default();
     let mut clients = tokio::task::JoinSet::new();
     for _ in 0..4 {
-        clients.spawn(Arc::clone(&load).over_http1(gateway.connect().await));
+        clients.spawn(Arc::clone(&load).run_http1(gateway.connect().await));
         let stream = TcpStream::connect(gateway.address()).await.unwrap();
-        clients.spawn(Arc::clone(&load).over_http2(stream));
+        clients.spawn(Arc::clone(&load).run_http2(stream));
     }
     let mut probe = gateway.connect().await;
     for reload in 1..=RELOADS {
         let (text, edition) = (["a", "b"][reload % 2], &editions[reload % 2]);
-        let before = load.answered();
-        gateway.reload_whole(edition).await.unwrap();
+        let before = load.responses();
+        gateway.reload_raw(edition).await.unwrap();
         probe.send(GET).await;
         assert_eq!(probe.receive().await.text(), text, "after reload {reload}");
         let progress = async {
-            while load.answered() < before + REQUESTS_BETWEEN {
+            while load.responses() < before + REQUESTS_PER_RELOAD {
                 assert!(clients.try_join_next().is_none(), "a client has ended");
                 tokio::task::yield_now().await;
             }
         };
         within(progress).await;
     }
-    load.is_over.store(true, SeqCst);
+    load.is_stopped.store(true, SeqCst);
     while let Some(client) = within(clients.join_next()).await {
         client.expect("no request failed");
     }
-    let [by_a, by_b] = load.answered.each_ref().map(|count| count.load(SeqCst));
+    let [by_a, by_b] = load.responses.each_ref().map(|count| count.load(SeqCst));
     println!(
         "{RELOADS} reloads under load: {by_a} requests answered by one upstream, {by_b} by the other, 0 failed"
     );
@@ -180,12 +180,12 @@ async fn no_request_fails_over_a_hundred_reloads_under_load() {
         }
     })
     .await;
-    assert_eq!(within(gateway.proxy.stop(PATIENCE)).await, 0);
+    assert_eq!(within(gateway.proxy.stop(TEST_TIMEOUT)).await, 0);
 }
 
 #[tokio::test]
 async fn counts_outlast_a_reload_and_routes_that_are_gone_are_not_found() {
-    let upstream = saying("a").await;
+    let upstream = fixed_upstream("a").await;
     let with = |limit: &str, routes: &str| {
         format!(
             "rules: [{{name: r, by: ip, windows: [{limit}]}}]\n\
@@ -200,7 +200,7 @@ async fn counts_outlast_a_reload_and_routes_that_are_gone_are_not_found() {
         let mut statuses = Vec::new();
         for _ in 0..count {
             let request = format!("GET {path} HTTP/1.1\r\nHost: a\r\n\r\n");
-            statuses.push(gateway.ask(&request).await.status());
+            statuses.push(gateway.send(&request).await.status());
         }
         statuses
     };
@@ -218,18 +218,18 @@ async fn counts_outlast_a_reload_and_routes_that_are_gone_are_not_found() {
 
 #[tokio::test]
 async fn what_cannot_come_into_force_changes_nothing() {
-    let (a, b) = (saying("a").await, saying("b").await);
-    let mut gateway = gateway(&all_to("a", a.address));
-    let restart = format!("{}limits: {{max_keys: 4096}}\n", all_to("b", b.address));
+    let (a, b) = (fixed_upstream("a").await, fixed_upstream("b").await);
+    let mut gateway = gateway(&route_all_to("a", a.address));
+    let restart = format!("{}limits: {{max_keys: 4096}}\n", route_all_to("b", b.address));
     let error = gateway.reload(&restart).await.unwrap_err().to_string();
     assert_eq!(error, "changing `limits.max_keys` requires a restart");
     let unreadable =
         "access_log: {format: json, path: /dev/null/log}\nrules: [{name: r, by: ip, windows: [1/year]}]\n";
-    let unreadable = format!("{}{unreadable}", all_to("b", b.address));
+    let unreadable = format!("{}{unreadable}", route_all_to("b", b.address));
     let error = gateway.reload(&unreadable).await.unwrap_err();
     assert!(matches!(error, ReloadError::AccessLog { .. }), "{error}");
     for _ in 0..2 {
-        let answer = gateway.ask(GET).await;
+        let answer = gateway.send(GET).await;
         assert_eq!((answer.status(), answer.text()), (200, "a"));
     }
     assert_eq!(b.connections(), 0);
@@ -240,7 +240,7 @@ async fn a_request_in_flight_goes_on_by_the_configuration_that_it_began_with() {
     let (arrived, gate) = (Arc::<Notify>::default(), Arc::<Notify>::default());
     let slow = {
         let (arrived, gate) = (Arc::clone(&arrived), Arc::clone(&gate));
-        Upstream::play(move |mut peer, _| {
+        Upstream::spawn(move |mut peer, _| {
             let (arrived, gate) = (Arc::clone(&arrived), Arc::clone(&gate));
             async move {
                 peer.head().await;
@@ -255,13 +255,13 @@ async fn a_request_in_flight_goes_on_by_the_configuration_that_it_began_with() {
         })
         .await
     };
-    let b = saying("b").await;
-    let mut gateway = gateway(&all_to("slow", slow.address));
+    let b = fixed_upstream("b").await;
+    let mut gateway = gateway(&route_all_to("slow", slow.address));
     let mut client = gateway.connect().await;
     client.send(GET).await;
     within(arrived.notified()).await;
-    gateway.reload(&all_to("b", b.address)).await.unwrap();
-    assert_eq!(gateway.ask(GET).await.text(), "b");
+    gateway.reload(&route_all_to("b", b.address)).await.unwrap();
+    assert_eq!(gateway.send(GET).await.text(), "b");
     gate.notify_one();
     assert_eq!(within(client.receive()).await.text(), "slow");
     within(arrived.notified()).await;
@@ -271,18 +271,18 @@ async fn a_request_in_flight_goes_on_by_the_configuration_that_it_began_with() {
 
 #[tokio::test]
 async fn an_upstream_that_stays_keeps_its_connections() {
-    let a = saying("a").await;
-    let mut gateway = gateway(&all_to("a", a.address));
-    assert_eq!(gateway.ask(GET).await.text(), "a");
-    let shorter = format!("proxy:\n  body_timeout: 9s\n{}", all_to("a", a.address));
+    let a = fixed_upstream("a").await;
+    let mut gateway = gateway(&route_all_to("a", a.address));
+    assert_eq!(gateway.send(GET).await.text(), "a");
+    let shorter = format!("proxy:\n  body_timeout: 9s\n{}", route_all_to("a", a.address));
     gateway.reload(&shorter).await.unwrap();
-    assert_eq!(gateway.ask(GET).await.text(), "a");
+    assert_eq!(gateway.send(GET).await.text(), "a");
     assert_eq!(a.connections(), 1);
 }
 
 #[tokio::test]
 async fn after_a_year_of_deployments_exactly_the_current_names_have_series_and_none_was_reset() {
-    let upstream = saying("a").await;
+    let upstream = fixed_upstream("a").await;
     // The lasting upstream changes every day, and refuses connections.
     let refusing = tokio::net::TcpSocket::new_v4().unwrap();
     refusing.bind("127.0.0.1:0".parse().unwrap()).unwrap();

@@ -10,10 +10,10 @@ use crate::tests::*;
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// An upstream that answers when told to, and says when it was asked.
-pub(crate) async fn held_back() -> (Upstream, Arc<Notify>, Arc<Notify>) {
+pub(crate) async fn gated_upstream() -> (Upstream, Arc<Notify>, Arc<Notify>) {
     let (asked, go) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (tells, waits) = (Arc::clone(&asked), Arc::clone(&go));
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let (tells, waits) = (Arc::clone(&tells), Arc::clone(&waits));
         async move {
             while peer.head().await.is_some() {
@@ -31,7 +31,7 @@ pub(crate) async fn held_back() -> (Upstream, Arc<Notify>, Arc<Notify>) {
 #[tokio::test]
 async fn each_worker_has_a_listener_of_its_own() {
     const LISTEN: &str = "0A";
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     for workers in [1, 3] {
         let gateway = Gateway::run(
             &format!(
@@ -52,7 +52,7 @@ async fn each_worker_has_a_listener_of_its_own() {
 
 #[tokio::test]
 async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
-    let (upstream, asked, go) = held_back().await;
+    let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let address = gateway.address();
     within(async {
@@ -66,7 +66,7 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
         busy.send(GET).await;
         asked.notified().await;
 
-        let stopping = tokio::spawn(gateway.proxy.stop(PATIENCE));
+        let stopping = tokio::spawn(gateway.proxy.stop(TEST_TIMEOUT));
         // Idle connections end at once, and nobody listens any more.
         assert!(idle.is_at_end().await && silent.is_at_end().await);
         assert!(TcpStream::connect(address).await.is_err());
@@ -85,7 +85,7 @@ async fn a_stop_finishes_what_is_in_flight_and_takes_nothing_new() {
 
 #[tokio::test]
 async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
-    let (upstream, asked, go) = held_back().await;
+    let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let is_told = |answer: &Message| answer.field("connection").as_deref() == Some("close");
     within(async {
@@ -124,7 +124,7 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
             go.notify_one();
             assert_eq!(answer.await.unwrap().status(), 200);
         }
-        assert_eq!(gateway.proxy.stop(PATIENCE).await, 0);
+        assert_eq!(gateway.proxy.stop(TEST_TIMEOUT).await, 0);
     })
     .await;
 }
@@ -132,7 +132,7 @@ async fn a_proxy_that_winds_down_serves_on_and_sends_its_clients_elsewhere() {
 /// Programs that do one thing after the other read nothing while they have no request.
 #[tokio::test]
 async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_listen() {
-    let (upstream, asked, go) = held_back().await;
+    let (upstream, asked, go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let shared = Arc::clone(&gateway.shared);
     let address = gateway.address();
@@ -158,7 +158,7 @@ async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_li
             _ = &mut busy_connection => panic!("the connection ended"),
         }
 
-        let stopping = tokio::spawn(gateway.proxy.stop(PATIENCE));
+        let stopping = tokio::spawn(gateway.proxy.stop(TEST_TIMEOUT));
         eventually("the idle one is closed", async || {
             shared.metrics().snapshot().connections == 1
         })
@@ -176,7 +176,7 @@ async fn a_stop_waits_for_requests_over_http2_and_not_for_clients_that_do_not_li
 
 #[tokio::test]
 async fn what_is_still_in_flight_after_the_drain_timeout_is_cut_off_and_counted() {
-    let (upstream, asked, _go) = held_back().await;
+    let (upstream, asked, _go) = gated_upstream().await;
     let gateway = Gateway::start(upstream.address, "");
     let shared = Arc::clone(&gateway.shared);
     within(async {
@@ -192,7 +192,7 @@ async fn what_is_still_in_flight_after_the_drain_timeout_is_cut_off_and_counted(
 
 #[tokio::test]
 async fn the_connection_cap_holds_further_clients_back_until_one_leaves() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "proxy:\n  connections_max: 1\nupstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
@@ -217,7 +217,7 @@ async fn the_connection_cap_holds_further_clients_back_until_one_leaves() {
 
 #[tokio::test]
 async fn workers_share_a_port_among_themselves_but_not_with_strangers() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let yaml = format!(
         "upstreams:\n  - name: up\n    targets: [http://{}]\n",
         upstream.address
@@ -235,16 +235,16 @@ async fn workers_share_a_port_among_themselves_but_not_with_strangers() {
             Arc::new(|| Box::pin(std::future::ready(()))),
         );
         let shared = Arc::new(shared);
-        Proxy::start(&shared, &opened()).map(|proxy| Gateway { proxy, shared })
+        Proxy::start(&shared, &open_gate()).map(|proxy| Gateway { proxy, shared })
     };
     let gateway = start("127.0.0.1:0").unwrap();
     within(async {
         for _ in 0..20 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
         let second = start(&gateway.address().to_string());
         assert_eq!(second.err().unwrap().kind(), std::io::ErrorKind::AddrInUse);
-        assert_eq!(gateway.proxy.stop(PATIENCE).await, 0);
+        assert_eq!(gateway.proxy.stop(TEST_TIMEOUT).await, 0);
     })
     .await;
 }

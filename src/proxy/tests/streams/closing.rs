@@ -8,7 +8,7 @@ const BYTES: usize = 1 << 20;
 
 /// Answers one request with a body of [`BYTES`].
 async fn download_upstream() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send(&format!("HTTP/1.1 200 OK\r\nContent-Length: {BYTES}\r\n\r\n"))
             .await;
@@ -26,7 +26,7 @@ async fn connect_with_small_buffer(gateway: &Gateway) -> TcpStream {
 
 #[tokio::test]
 async fn a_connection_without_a_first_request_gets_a_goaway() {
-    let upstream = Upstream::mirror().await;
+    let upstream = Upstream::echo().await;
     let gateway = gateway(&upstream, "  header_read_timeout: 1s\n", "");
     within(async {
         let mut client = raw_client(&gateway, 65_535).await;
@@ -58,7 +58,7 @@ async fn a_response_that_waits_in_the_kernel_survives_a_graceful_shutdown() {
             }
             bytes
         };
-        assert_eq!(tokio::join!(gateway.proxy.stop(PATIENCE), download), (0, BYTES));
+        assert_eq!(tokio::join!(gateway.proxy.stop(TEST_TIMEOUT), download), (0, BYTES));
     })
     .await;
 }
@@ -74,16 +74,16 @@ async fn late_bytes_from_an_http1_client_do_not_destroy_the_last_response() {
             .await;
         client.head().await.unwrap();
         // Most of the rest is in the gateway's send buffer by now.
-        client.exactly(BYTES - (128 << 10)).await;
+        client.read_exact(BYTES - (128 << 10)).await;
         client.send("\r\n").await;
-        assert_eq!(client.exactly(128 << 10).await.len(), 128 << 10);
+        assert_eq!(client.read_exact(128 << 10).await.len(), 128 << 10);
     })
     .await;
 }
 
 #[tokio::test]
 async fn an_http_1_0_client_gets_a_reset_if_a_body_without_length_breaks_off() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\npart\r\n")
             .await;

@@ -19,9 +19,9 @@ enum Server {
 
 /// What the server does with the request body after its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Then {
+enum BodyHandling {
     Reads,
-    Leaves,
+    Disconnects,
     Stalls,
 }
 
@@ -37,7 +37,7 @@ struct Case {
     client: Client,
     server: Server,
     status: u16,
-    then: Then,
+    body_handling: BodyHandling,
     bytes: usize,
 }
 
@@ -60,15 +60,15 @@ async fn serve_http1(mut peer: Peer, case: Case, received: UnboundedSender<usize
         if case.server == Server::HalfCloses {
             peer.stream.shutdown().await.unwrap();
         }
-        match case.then {
-            Then::Reads => {}
+        match case.body_handling {
+            BodyHandling::Reads => {}
             // Gracefully, so that no reset overtakes the response.
-            Then::Leaves => {
+            BodyHandling::Disconnects => {
                 let _ = peer.stream.shutdown().await;
                 while !peer.unread.contains(&FILL) && peer.fill().await {}
                 return;
             }
-            Then::Stalls => std::future::pending().await,
+            BodyHandling::Stalls => std::future::pending().await,
         }
         let mut bytes = 0;
         while bytes < case.bytes && (!peer.unread.is_empty() || peer.fill().await) {
@@ -78,7 +78,7 @@ async fn serve_http1(mut peer: Peer, case: Case, received: UnboundedSender<usize
             bytes += peer.unread.drain(..end).filter(|byte| *byte == FILL).count();
         }
         if request.field("transfer-encoding").is_some() {
-            peer.until("0\r\n\r\n").await;
+            peer.read_until("0\r\n\r\n").await;
         }
         let _ = received.send(bytes);
         if case.server != Server::KeepAlive {
@@ -97,11 +97,11 @@ async fn serve_http2(peer: Peer, case: Case, received: UnboundedSender<usize>) {
         stream.send_data(Bytes::from("ok"), true).unwrap();
         let received = received.clone();
         tokio::spawn(async move {
-            match case.then {
-                Then::Reads if !is_get => {
+            match case.body_handling {
+                BodyHandling::Reads if !is_get => {
                     let _ = received.send(read_frames(request.into_body()).await.concat().len());
                 }
-                Then::Stalls => std::future::pending().await,
+                BodyHandling::Stalls => std::future::pending().await,
                 _ => {}
             }
         });
@@ -111,7 +111,7 @@ async fn serve_http2(peer: Peer, case: Case, received: UnboundedSender<usize>) {
 /// Returns a gateway in front of the server, and the sizes of the bodies that the server reads.
 async fn start(case: Case, proxy: &str) -> (Gateway, UnboundedReceiver<usize>) {
     let (received, sizes) = unbounded_channel();
-    let upstream = Upstream::play(move |peer, _| {
+    let upstream = Upstream::spawn(move |peer, _| {
         let received = received.clone();
         async move {
             match case.server {
@@ -130,12 +130,12 @@ async fn start(case: Case, proxy: &str) -> (Gateway, UnboundedReceiver<usize>) {
 }
 
 /// A client that has its complete response and has sent none of its body.
-enum Answered {
+enum AnsweredClient {
     Http1 { peer: Peer, is_kept: bool },
     Http2(SendRequest<Bytes>, SendStream<Bytes>),
 }
 
-impl Answered {
+impl AnsweredClient {
     async fn new(gateway: &Gateway, case: Case) -> Self {
         let framing = match case.client {
             Client::Length => format!("Content-Length: {}", case.bytes),
@@ -169,7 +169,7 @@ impl Answered {
             "{case:?}"
         );
         if response.field("transfer-encoding").is_some() {
-            peer.exactly(2).await;
+            peer.read_exact(2).await;
         }
         let is_kept = response.field("connection").is_none();
         // Clients stop sending when a response announces the close (RFC 9112 §9.5).
@@ -208,13 +208,13 @@ impl Answered {
 
 async fn check(case: Case) {
     let (gateway, mut sizes) = start(case, "").await;
-    let answered = timeout(PATIENCE, Answered::new(&gateway, case)).await;
+    let answered = timeout(TEST_TIMEOUT, AnsweredClient::new(&gateway, case)).await;
     let answered = answered.unwrap_or_else(|_| panic!("no response: {case:?}"));
-    let finished = timeout(PATIENCE, answered.finish(case)).await;
+    let finished = timeout(TEST_TIMEOUT, answered.finish(case)).await;
     assert!(finished.is_ok(), "the client hangs: {case:?}");
-    if case.then == Then::Reads {
+    if case.body_handling == BodyHandling::Reads {
         assert_eq!(
-            timeout(PATIENCE, sizes.recv()).await,
+            timeout(TEST_TIMEOUT, sizes.recv()).await,
             Ok(Some(case.bytes)),
             "{case:?}"
         );
@@ -232,12 +232,12 @@ async fn an_early_response_cuts_no_upload_and_closes_no_connection_unannounced()
         ] {
             let mut cases = JoinSet::new();
             for (status, bytes) in [(202, 2000), (202, 600_000), (401, 2000), (401, 600_000)] {
-                for then in [Then::Reads, Then::Leaves] {
+                for then in [BodyHandling::Reads, BodyHandling::Disconnects] {
                     cases.spawn(check(Case {
                         client,
                         server,
                         status,
-                        then,
+                        body_handling: then,
                         bytes,
                     }));
                 }
@@ -254,7 +254,7 @@ async fn a_server_that_ignores_a_rejected_body_does_not_block_the_client() {
         client: Client::Length,
         server,
         status: 413,
-        then: Then::Stalls,
+        body_handling: BodyHandling::Stalls,
         bytes: 24 << 20,
     };
     within(async { tokio::join!(check(case(Server::KeepAlive)), check(case(Server::Http2))) }).await;
@@ -267,11 +267,11 @@ async fn an_upload_after_its_response_is_not_an_idle_connection() {
             client,
             server,
             status: 202,
-            then: Then::Reads,
+            body_handling: BodyHandling::Reads,
             bytes: 2000,
         };
         let (gateway, mut sizes) = start(case, "  header_read_timeout: 1s\n  keep_alive_timeout: 1s\n").await;
-        let client = Answered::new(&gateway, case).await;
+        let client = AnsweredClient::new(&gateway, case).await;
         // Each of these takes one timeout.
         for _ in 0..3 {
             assert!(gateway.connect().await.is_at_end().await);
@@ -294,12 +294,12 @@ async fn an_abandoned_body_is_discarded_only_for_the_discard_timeout() {
         client: Client::Length,
         server: Server::KeepAlive,
         status: 202,
-        then: Then::Leaves,
+        body_handling: BodyHandling::Disconnects,
         bytes: 1 << 40,
     };
     let (gateway, _) = start(case, "  discard_timeout: 200ms\n").await;
     within(async {
-        let Answered::Http1 { mut peer, .. } = Answered::new(&gateway, case).await else {
+        let AnsweredClient::Http1 { mut peer, .. } = AnsweredClient::new(&gateway, case).await else {
             unreachable!()
         };
         while peer.stream.write_all(&[FILL; 4096]).await.is_ok() {}
@@ -309,7 +309,7 @@ async fn an_abandoned_body_is_discarded_only_for_the_discard_timeout() {
 
 #[tokio::test]
 async fn a_response_that_is_complete_by_its_length_is_not_canceled_before_its_stream_ends() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.accept_http2().await;
         // `content-length: 2`, and no END_STREAM until the next request, which any reset would precede.
         let head = [STATUS_200, &[0x0f, 0x0d, 1, b'2']].concat();
@@ -334,7 +334,7 @@ async fn a_response_that_is_complete_by_its_length_is_not_canceled_before_its_st
                 .send(&format!("{method} / HTTP/1.1\r\nHost: a\r\n\r\n"))
                 .await;
             assert_eq!(client.head().await.unwrap().status(), 200);
-            assert_eq!(client.exactly(body.len()).await, body.as_bytes());
+            assert_eq!(client.read_exact(body.len()).await, body.as_bytes());
         }
     })
     .await;

@@ -16,7 +16,7 @@ fn message_frames(stream: u32, count: u64) -> Vec<u8> {
 /// `/echo` returns a chunked request body, `/first` sends one event, `/burst` 3,000, `/file` never ends, `/silent` sends
 /// nothing.
 async fn event_server() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
         let path = request.head.split(' ').nth(1).unwrap();
         let response = match path {
@@ -64,7 +64,7 @@ async fn assert_echoes(client: &mut Peer) {
 #[tokio::test]
 async fn unread_small_messages_from_an_upstream_are_merged_and_its_connection_stays_open() {
     const MESSAGES: u64 = 9500;
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.accept_http2().await;
         while let Some(Frame { kind, stream, .. }) = peer.frame().await {
             if kind == HEADERS {
@@ -95,7 +95,7 @@ async fn unread_small_messages_from_an_upstream_are_merged_and_its_connection_st
 #[tokio::test]
 async fn unread_small_messages_from_a_client_leave_its_connection_open() {
     // Never opens its window, and answers only GET requests.
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.accept_http2().await;
         while let Some(next) = peer.frame().await {
             if next.kind == HEADERS && next.flags & END_STREAM != 0 {
@@ -122,7 +122,7 @@ async fn unread_small_messages_from_a_client_leave_its_connection_open() {
 async fn late_frames_of_canceled_streams_leave_the_upstream_connection_open() {
     let resets = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&resets);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let resets = Arc::clone(&counted);
         async move {
             peer.accept_http2().await;

@@ -19,7 +19,7 @@ async fn simulate(gateway: &Gateway, percent: u64, expected: Pressure) {
 
 /// Reads only the body of `/read`, and then reports its size. Other uploads stall in the connection's large window.
 async fn selective_server() -> Upstream {
-    Upstream::play(|peer, _| async move {
+    Upstream::spawn(|peer, _| async move {
         let mut builder = h2::server::Builder::new();
         builder
             .initial_connection_window_size(1 << 30)
@@ -143,7 +143,7 @@ async fn beyond_the_upload_allowance_new_clients_get_1_mib_unless_memory_is_shor
 
 #[tokio::test]
 async fn near_the_budget_new_requests_get_503_until_usage_drops() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             peer.send(if request.head.contains("/open") {
                 CHUNKED
@@ -164,12 +164,12 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
         }
         assert!(open.iter().all(|response| response.status() == 200));
         assert_eq!(get(&client, "/").await.unwrap().status(), 503);
-        let rejected = gateway.ask(GET).await;
+        let rejected = gateway.send(GET).await;
         assert_eq!(rejected.status(), 503);
         assert_eq!(rejected.json()["message"], "the gateway is overloaded");
         assert_eq!(gateway.shared.metrics().shard(0).memory_rejected.get(), 2);
         simulate(&gateway, 75, Pressure::High).await;
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
 }
@@ -177,7 +177,7 @@ async fn near_the_budget_new_requests_get_503_until_usage_drops() {
 #[tokio::test]
 async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
     const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             if request.field("upgrade").is_some() {
                 peer.send(&format!("HTTP/1.1 101 Switching Protocols\r\n{UPGRADE}"))
@@ -210,15 +210,15 @@ async fn tunnels_and_older_streams_leave_the_guaranteed_requests_available() {
             .await;
         }
         // The number of tunnels stays bounded.
-        assert_eq!(gateway.ask(&handshake).await.status(), 503);
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(&handshake).await.status(), 503);
+        assert_eq!(gateway.send(GET).await.status(), 200);
         simulate(&gateway, 1, Pressure::Normal).await;
         for _ in 0..40 {
             open.push(get(&client, "/open").await.unwrap());
         }
         assert!(open.iter().all(|response| response.status() == 200));
         simulate(&gateway, 90, Pressure::Critical).await;
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
 }

@@ -97,7 +97,7 @@ impl Peer {
     /// Becomes a server that allows 100 streams.
     async fn accept_http2(&mut self) {
         self.stream.set_nodelay(true).unwrap();
-        assert_eq!(self.exactly(PREFACE.len()).await, PREFACE);
+        assert_eq!(self.read_exact(PREFACE.len()).await, PREFACE);
         self.write(&frame(SETTINGS, 0, 0, &[0, 3, 0, 0, 0, 100])).await;
     }
 

@@ -7,7 +7,7 @@ use super::*;
 #[tokio::test]
 async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
     const UPGRADE: &str = "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while let Some(request) = peer.head().await {
             if request.field("upgrade").is_none() {
                 peer.send(OK).await;
@@ -34,10 +34,10 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
         for client in &mut tunnels {
             assert_eq!(client.head().await.unwrap().status(), 101);
         }
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
         for client in &mut tunnels {
             client.send("ping").await;
-            assert_eq!(client.exactly(4).await, b"ping");
+            assert_eq!(client.read_exact(4).await, b"ping");
         }
     })
     .await;
@@ -47,7 +47,7 @@ async fn tunnels_do_not_count_toward_the_connection_limit_of_an_upstream() {
 async fn repeated_bursts_reuse_all_upstream_connections() {
     const CLIENTS: usize = 100;
     let together = Arc::new(Barrier::new(CLIENTS));
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let together = Arc::clone(&together);
         async move {
             while peer.head().await.is_some() {

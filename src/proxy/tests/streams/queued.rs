@@ -8,12 +8,12 @@ const QUEUE: &str = "rules: [{name: r, by: all, concurrent: 2, queue: {wait: 5m}
 
 /// A gateway before a server that answers once it has the whole body and `open` is set.
 async fn start(budget: u64, upstream_keys: &str, rules: &str, open: watch::Receiver<bool>) -> Gateway {
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let mut open = open.clone();
         async move {
             while peer.head().await.is_some() {
                 open.wait_for(|open| *open).await.unwrap();
-                peer.exactly(BODY_BYTES).await;
+                peer.read_exact(BODY_BYTES).await;
                 peer.send(OK).await;
             }
         }
@@ -41,14 +41,14 @@ async fn batch(gateway: &Gateway) -> Vec<u16> {
 #[tokio::test]
 async fn http2_uploads_that_wait_for_a_slot_or_a_connection_all_complete() {
     for (upstream_keys, rules) in [("", QUEUE), ("connections_max: 2", "")] {
-        let gateway = start(1 << 30, upstream_keys, rules, opened()).await;
+        let gateway = start(1 << 30, upstream_keys, rules, open_gate()).await;
         assert_eq!(batch(&gateway).await, [200; 60], "{upstream_keys}{rules}");
     }
 }
 
 #[tokio::test]
 async fn without_memory_for_the_queue_its_newest_uploads_are_rejected_and_the_others_complete() {
-    let gateway = start(16 << 20, "", QUEUE, opened()).await;
+    let gateway = start(16 << 20, "", QUEUE, open_gate()).await;
     let statuses = batch(&gateway).await;
     let count = |status| statuses.iter().filter(|one| **one == status).count();
     assert!(count(200) >= 8 && count(200) + count(503) == 60, "{statuses:?}");

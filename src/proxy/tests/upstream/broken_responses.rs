@@ -5,7 +5,7 @@ use crate::tests::*;
 
 /// Begins its response before it has the request, and breaks it off if asked for `/breaks`.
 async fn answers_early() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+    Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
         let head = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
         peer.send(&format!("{head}2\r\nok\r\n")).await;

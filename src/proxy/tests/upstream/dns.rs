@@ -24,7 +24,7 @@ type Records = [Option<Vec<IpAddr>>; 2];
 type Queries = Arc<Mutex<HashMap<[u8; 2], Instant>>>;
 
 /// A name server that gives what `answer` makes of a query; where that is nothing, it does not answer at all.
-async fn answering(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
+async fn dns_server(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = socket.local_addr().unwrap();
     tokio::spawn(async move {
@@ -41,7 +41,7 @@ async fn answering(answer: impl Fn(&[u8]) -> Option<Vec<u8>> + Send + 'static) -
 /// A name server of one name, which says what stands in `records`, for `ttl` seconds; without those it does not answer
 /// at all.
 async fn name_server(records: Arc<Mutex<Option<Records>>>, ttl: u8, queries: Queries) -> SocketAddr {
-    answering(move |query| {
+    dns_server(move |query| {
         if record_type(query) == A {
             let id = [query[0], query[1]];
             queries.lock().unwrap().entry(id).or_insert_with(Instant::now);
@@ -56,12 +56,12 @@ const A: u8 = 1;
 const AAAA: u8 = 28;
 
 /// Where the type of a query's question is, behind twelve octets of header and the labels (RFC 1035 §4.1).
-fn at_type(query: &[u8]) -> usize {
+fn type_offset(query: &[u8]) -> usize {
     12 + query[12..].iter().position(|&b| b == 0).unwrap() + 2
 }
 
 fn record_type(query: &[u8]) -> u8 {
-    query[at_type(query)]
+    query[type_offset(query)]
 }
 
 fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
@@ -86,7 +86,7 @@ fn answer(query: &[u8], records: &Records, ttl: u8) -> Vec<u8> {
         0,
         0,
     ]);
-    answer.extend(&query[12..at_type(query) + 3]);
+    answer.extend(&query[12..type_offset(query) + 3]);
     for ip in found {
         // The name and the type as in the question; IN, the TTL.
         answer.extend([0xc0, 12, 0, record_type(query), 0, 1, 0, 0, 0, ttl, 0]);
@@ -115,7 +115,7 @@ fn ips(texts: &[&str]) -> Option<Vec<IpAddr>> {
 }
 
 /// A gateway whose only target is a name with these records, at `port`, which it looks up often whatever their `ttl` is.
-async fn resolving(records: &Arc<Mutex<Option<Records>>>, ttl: u8, port: u16) -> Gateway {
+async fn dns_gateway(records: &Arc<Mutex<Option<Records>>>, ttl: u8, port: u16) -> Gateway {
     let dns = name_server(Arc::clone(records), ttl, Queries::default()).await;
     start(&format!(
         "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms}}\nupstreams:\n  - name: up\n    \
@@ -137,15 +137,15 @@ async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_serve
     // The same port, since one target has one.
     let second = Server::at(&format!("127.0.0.2:{port}"), "second").await;
     let records = Arc::new(Mutex::new(Some([ips(&["127.0.0.1"]), ips(&[])])));
-    let gateway = resolving(&records, 0, port).await;
+    let gateway = dns_gateway(&records, 0, port).await;
     let says = |texts: &[&str]| *records.lock().unwrap() = Some([ips(texts), ips(&[])]);
     within(async {
         // The first request waits for the lookup.
-        assert_eq!(gateway.ask(GET).await.text(), "first");
+        assert_eq!(gateway.send(GET).await.text(), "first");
         says(&["127.0.0.2", "127.0.0.1"]);
         eventually("both are asked", async || {
-            gateway.ask(GET).await;
-            second.asked() > 0
+            gateway.send(GET).await;
+            second.requests() > 0
         })
         .await;
         says(&["127.0.0.2"]);
@@ -157,7 +157,7 @@ async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_serve
         assert_eq!(gateway.metrics().upstreams[0].endpoints[0].name, name);
         *records.lock().unwrap() = None;
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.text(), "second");
+            assert_eq!(gateway.send(GET).await.text(), "second");
         }
     })
     .await;
@@ -166,7 +166,7 @@ async fn a_name_is_followed_to_all_of_its_addresses_and_kept_when_its_name_serve
 #[tokio::test]
 async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_are_none() {
     let records = Arc::new(Mutex::new(None));
-    let gateway = resolving(&records, 0, 80).await;
+    let gateway = dns_gateway(&records, 0, 80).await;
     let steps = [
         (ips(&["127.0.0.1"]), ips(&["::1"]), &["127.0.0.1", "::1"][..]),
         // What is new shows that the name was looked up again.
@@ -188,9 +188,9 @@ async fn addresses_of_a_family_that_cannot_be_looked_up_stay_and_go_when_there_a
 #[tokio::test]
 async fn no_answer_outlives_the_next_lookup_however_long_it_holds() {
     let records = Arc::new(Mutex::new(Some([ips(&[]), ips(&[])])));
-    let gateway = resolving(&records, u8::MAX, 80).await;
+    let gateway = dns_gateway(&records, u8::MAX, 80).await;
     // It comes when the first lookup has ended.
-    assert_eq!(within(gateway.ask(GET)).await.status(), 503);
+    assert_eq!(within(gateway.send(GET)).await.status(), 503);
     for address in ["127.0.0.1", "127.0.0.2"] {
         *records.lock().unwrap() = Some([ips(&[address]), ips(&[])]);
         eventually(address, async || addresses(&gateway) == [address]).await;
@@ -227,20 +227,20 @@ async fn servers_are_found_by_names_with_underscores_as_containers_have_them() {
     let gateway = start(&format!(
         "dns: {{servers: ['{dns}']}}\nupstreams:\n  - name: up\n    targets: ['http://my_app.weir-test.net:{port}']\n"
     ));
-    assert_eq!(within(gateway.ask(GET)).await.text(), "app");
+    assert_eq!(within(gateway.send(GET)).await.text(), "app");
 }
 
 /// A name server that says of its one name that it is a service at 127.0.0.1 and `port`.
-async fn service_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
+async fn srv_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
     const SRV: u8 = 33;
-    answering(move |query| {
+    dns_server(move |query| {
         let port = *port.lock().unwrap();
         let Some(port) = port.filter(|_| record_type(query) == SRV) else {
             return Some(answer(query, &[ips(&["127.0.0.1"]), ips(&[])], 0));
         };
         let mut answer = query[..2].to_vec();
         answer.extend([0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0]);
-        answer.extend(&query[12..at_type(query) + 3]);
+        answer.extend(&query[12..type_offset(query) + 3]);
         // Priority, weight, port, and the name of the question (RFC 2782).
         answer.extend([0xc0, 12, 0, SRV, 0, 1, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0]);
         answer.extend(port.to_be_bytes());
@@ -254,17 +254,17 @@ async fn service_server(port: Arc<Mutex<Option<u16>>>) -> SocketAddr {
 async fn where_that_is_wished_the_records_of_a_service_say_at_which_port_its_servers_are() {
     let (first, second) = (Server::start("first").await, Server::start("second").await);
     let port = Arc::new(Mutex::new(Some(first.upstream.address.port())));
-    let dns = service_server(Arc::clone(&port)).await;
+    let dns = srv_server(Arc::clone(&port)).await;
     let gateway = start(&format!(
         "dns: {{servers: ['{dns}'], ttl_min: 100ms, ttl_max: 200ms, srv: true}}\nupstreams:\n  - name: up\n    \
          targets: ['http://app.weir-test.net:{}']\n    connect_timeout: 10s\n",
         second.upstream.address.port()
     ));
     within(async {
-        assert_eq!(gateway.ask(GET).await.text(), "first");
+        assert_eq!(gateway.send(GET).await.text(), "first");
         *port.lock().unwrap() = None;
         eventually("the target's port counts without", async || {
-            gateway.ask(GET).await.text() == "second"
+            gateway.send(GET).await.text() == "second"
         })
         .await;
     })
@@ -279,7 +279,7 @@ async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
     const SRV: u8 = 33;
     let queries = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&queries);
-    let server = answering(move |query| {
+    let server = dns_server(move |query| {
         let (records, targets) = zone.lock().unwrap().clone();
         if record_type(query) != SRV {
             let addresses = match &query[12..14] {
@@ -296,7 +296,7 @@ async fn zone_server(zone: Arc<Mutex<Zone>>) -> (SocketAddr, Arc<AtomicUsize>) {
         );
         let mut answer = query[..2].to_vec();
         answer.extend([0x81, code, 0, 1, 0, records.len() as u8, 0, 0, 0, 0]);
-        answer.extend(&query[12..at_type(query) + 3]);
+        answer.extend(&query[12..type_offset(query) + 3]);
         for (port, target) in records {
             let name = if target == "." {
                 "\0".to_owned()
@@ -374,7 +374,7 @@ async fn srv_targets_keep_their_addresses_while_their_lookups_fail() {
         // Without a reload, after one that changes nothing, and after one that replaces the upstream.
         for timeout in [None, Some(9 + index), Some(10 + index)] {
             if let Some(timeout) = timeout {
-                gateway.reload_whole(&with_head(&config(timeout))).await.unwrap();
+                gateway.reload_raw(&with_defaults(&config(timeout))).await.unwrap();
             }
             // A lookup sends up to two SRV queries, and so may the one that a reload ends.
             let before = queries.load(SeqCst);

@@ -77,7 +77,7 @@ async fn no_request_fails_while_any_server_listens() {
             }
             for _ in 0..6 {
                 assert_eq!(
-                    within(gateway.ask(POST)).await.status(),
+                    within(gateway.send(POST)).await.status(),
                     200,
                     "{balance} {running:b}"
                 );
@@ -93,6 +93,6 @@ async fn one_try_means_one_connection_attempt() {
     servers[1].set_running(true).await;
     let gateway = gateway(&servers, "retries: {tries: 1}");
     for expected in [502, 200] {
-        assert_eq!(within(gateway.ask(POST)).await.status(), expected);
+        assert_eq!(within(gateway.send(POST)).await.status(), expected);
     }
 }

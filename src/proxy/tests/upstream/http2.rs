@@ -129,7 +129,7 @@ async fn a_server_that_allows_few_streams_gets_more_connections_up_to_the_bound(
     let gateway = server.gateway("    connections_max: 2\n    pending_timeout: 1m\n");
     within(async {
         // The first tells how many streams the server allows.
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
         let mut clients = Vec::new();
         for _ in 0..5 {
             let mut client = gateway.connect().await;
@@ -190,7 +190,7 @@ async fn trailers_of_an_http2_server_reach_clients_of_http1() {
     })
     .await;
     let gateway = server.gateway("");
-    crate::tests::forwarding::messages::takes_trailers(&gateway).await;
+    crate::tests::forwarding::messages::assert_trailers(&gateway).await;
 }
 
 #[tokio::test]
@@ -228,7 +228,7 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         Response::new(body.with_trailers(async move { Some(Ok(trailers)) }).boxed())
     })
     .await;
-    let app = Upstream::play(|mut peer, _| async move {
+    let app = Upstream::spawn(|mut peer, _| async move {
         let Some(request) = peer.head().await else { return };
         if request.field("upgrade").is_none() {
             return peer
@@ -276,19 +276,19 @@ async fn the_example_of_protocols_takes_grpc_websocket_and_plain_http_at_one_add
         socket.send(open).await;
         assert_eq!(socket.head().await.unwrap().status(), 101);
         socket.send("hello").await;
-        assert_eq!(socket.exactly(5).await, b"HELLO");
-        assert_eq!(gateway.ask(open).await.status(), 429);
+        assert_eq!(socket.read_exact(5).await, b"HELLO");
+        assert_eq!(gateway.send(open).await.status(), 429);
 
-        let plain = gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let plain = gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!((plain.status(), plain.text()), (200, "plain"));
     })
     .await;
 }
 
 /// Tells when it is dropped.
-struct Told(mpsc::UnboundedSender<&'static str>);
+struct DropSignal(mpsc::UnboundedSender<&'static str>);
 
-impl Drop for Told {
+impl Drop for DropSignal {
     fn drop(&mut self) {
         let _ = self.0.send("cancelled");
     }
@@ -302,7 +302,7 @@ async fn a_client_that_leaves_cancels_its_stream_and_no_other() {
         async move {
             if request.uri().path() == "/hang" {
                 tell.send("asked").unwrap();
-                let _told = Told(tell);
+                let _told = DropSignal(tell);
                 std::future::pending::<()>().await;
             }
             text("ok".to_owned())
@@ -316,7 +316,7 @@ async fn a_client_that_leaves_cancels_its_stream_and_no_other() {
         assert_eq!(told.recv().await, Some("asked"));
         drop(client);
         assert_eq!(told.recv().await, Some("cancelled"));
-        assert_eq!(gateway.ask(GET).await.text(), "ok");
+        assert_eq!(gateway.send(GET).await.text(), "ok");
     })
     .await;
     assert_eq!(server.connections(), 1);
@@ -346,7 +346,7 @@ async fn a_server_that_goes_away_finishes_what_it_has_and_gets_no_more_on_that_c
         // Not even a POST is lost while the connection winds down, or sent on to another host.
         while server.connections() < 2 {
             let post = "POST / HTTP/1.1\r\nHost: shop.test\r\nContent-Length: 2\r\n\r\nhi";
-            let response = gateway.ask(post).await;
+            let response = gateway.send(post).await;
             assert_eq!((response.status(), response.text()), (200, "shop.test"));
         }
         release.notify_one();
@@ -380,24 +380,24 @@ async fn a_connection_that_went_silent_gets_no_more_requests_until_it_is_heard_a
     within(async {
         let hang = "GET /hang HTTP/1.1\r\nHost: a\r\n\r\n";
         // What belongs to the beginning of a connection has been said.
-        assert_eq!(gateway.ask(GET).await.text(), "ok");
-        assert_eq!(gateway.ask(hang).await.status(), 504);
-        assert_eq!((gateway.ask(GET).await.text(), server.connections()), ("ok", 2));
+        assert_eq!(gateway.send(GET).await.text(), "ok");
+        assert_eq!(gateway.send(hang).await.status(), 504);
+        assert_eq!((gateway.send(GET).await.text(), server.connections()), ("ok", 2));
 
         let mut client = gateway.connect().await;
         client.send("GET /stream HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!(client.head().await.unwrap().status(), 200);
-        assert_eq!(gateway.ask(hang).await.status(), 504);
+        assert_eq!(gateway.send(hang).await.status(), 504);
         release.notify_one();
         assert_eq!(client.chunk().await.as_deref(), Some(&b"late"[..]));
-        assert_eq!((gateway.ask(GET).await.text(), server.connections()), ("ok", 2));
+        assert_eq!((gateway.send(GET).await.text(), server.connections()), ("ok", 2));
     })
     .await;
 }
 
 /// What a server does with a request that it has read.
 #[derive(Clone, Copy)]
-enum Deed {
+enum Action {
     /// Answers 200 with the body of the request.
     Echo,
     /// Answers 500.
@@ -405,9 +405,9 @@ enum Deed {
     /// Resets its stream, for this reason.
     Reset(h2::Reason),
     /// Says GOAWAY, and that it did not begin with it.
-    Leave,
+    GoAway,
     /// Says GOAWAY, but began with it, and closes the connection.
-    Abandon(h2::Reason),
+    GoAwayAndClose(h2::Reason),
     /// Closes the connection without a GOAWAY.
     Close,
     /// Responds with 408.
@@ -419,9 +419,9 @@ async fn frame(peer: &mut Peer) -> Option<(u8, u8, u32, Vec<u8>)> {
     while peer.unread.len() < 9 {
         peer.fill().await.then_some(())?;
     }
-    let head = peer.exactly(9).await;
+    let head = peer.read_exact(9).await;
     let number = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | u32::from(*byte));
-    let payload = peer.exactly(number(&head[..3]) as usize).await;
+    let payload = peer.read_exact(number(&head[..3]) as usize).await;
     Some((head[3], head[4], number(&head[5..]), payload))
 }
 
@@ -435,7 +435,7 @@ async fn send_frame(peer: &mut Peer, kind: u8, flags: u8, stream: u32, payload: 
 }
 
 /// A server that does with its requests, in their order, what `deeds` say, and then answers. Tells of each.
-async fn does(deeds: &'static [Deed]) -> (Upstream, Arc<AtomicUsize>) {
+async fn scripted_server(actions: &'static [Action]) -> (Upstream, Arc<AtomicUsize>) {
     const DATA: u8 = 0;
     const HEADERS: u8 = 1;
     const RESET: u8 = 3;
@@ -443,10 +443,10 @@ async fn does(deeds: &'static [Deed]) -> (Upstream, Arc<AtomicUsize>) {
     const GO_AWAY: u8 = 7;
     let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let counter = Arc::clone(&counter);
         async move {
-            peer.until("SM\r\n\r\n").await;
+            peer.read_until("SM\r\n\r\n").await;
             send_frame(&mut peer, SETTINGS, 0, 0, &[]).await;
             let mut body = Vec::new();
             while let Some((kind, flags, stream, payload)) = frame(&mut peer).await {
@@ -459,24 +459,24 @@ async fn does(deeds: &'static [Deed]) -> (Upstream, Arc<AtomicUsize>) {
                     continue;
                 }
                 let body = std::mem::take(&mut body);
-                let deed = deeds.get(counter.fetch_add(1, SeqCst)).copied();
-                match deed.unwrap_or(Deed::Echo) {
-                    Deed::Echo => {
+                let action = actions.get(counter.fetch_add(1, SeqCst)).copied();
+                match action.unwrap_or(Action::Echo) {
+                    Action::Echo => {
                         // `:status: 200` is the eighth entry of the static table (RFC 7541, appendix A).
                         send_frame(&mut peer, HEADERS, 4, stream, &[0x88]).await;
                         send_frame(&mut peer, DATA, 1, stream, &body).await;
                     }
-                    Deed::Fail => send_frame(&mut peer, HEADERS, 5, stream, &[0x8e]).await,
-                    Deed::Reset(reason) => {
+                    Action::Fail => send_frame(&mut peer, HEADERS, 5, stream, &[0x8e]).await,
+                    Action::Reset(reason) => {
                         send_frame(&mut peer, RESET, 0, stream, &u32::from(reason).to_be_bytes()).await;
                     }
-                    Deed::Leave => {
+                    Action::GoAway => {
                         let last = u64::from(stream - 2) << 32;
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                     }
-                    Deed::Close => return,
-                    Deed::TimeOut => send_frame(&mut peer, HEADERS, 5, stream, b"\x08\x03408").await,
-                    Deed::Abandon(reason) => {
+                    Action::Close => return,
+                    Action::TimeOut => send_frame(&mut peer, HEADERS, 5, stream, b"\x08\x03408").await,
+                    Action::GoAwayAndClose(reason) => {
                         let last = u64::from(stream) << 32 | u64::from(u32::from(reason));
                         send_frame(&mut peer, GO_AWAY, 0, 0, &last.to_be_bytes()).await;
                         return;
@@ -491,39 +491,39 @@ async fn does(deeds: &'static [Deed]) -> (Upstream, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with_it() {
-    const REFUSE: Deed = Deed::Reset(h2::Reason::REFUSED_STREAM);
+    const REFUSE: Action = Action::Reset(h2::Reason::REFUSED_STREAM);
     // The status, how often the server read the request, and over how many connections.
     type Seen = (u16, usize, usize);
-    let table: [(&[Deed], &str, Seen); 14] = [
-        (&[Deed::Echo, Deed::Leave], "", (200, 2, 2)),
-        (&[Deed::Echo, Deed::Leave], "{tries: 1, on: []}", (200, 2, 2)),
-        (&[Deed::Echo, Deed::Leave], "{body_bytes_max: 1}", (502, 1, 1)),
+    let table: [(&[Action], &str, Seen); 14] = [
+        (&[Action::Echo, Action::GoAway], "", (200, 2, 2)),
+        (&[Action::Echo, Action::GoAway], "{tries: 1, on: []}", (200, 2, 2)),
+        (&[Action::Echo, Action::GoAway], "{body_bytes_max: 1}", (502, 1, 1)),
         (
-            &[Deed::Echo, Deed::Abandon(h2::Reason::NO_ERROR)],
+            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::NO_ERROR)],
             "",
             (502, 1, 1),
         ),
         (
-            &[Deed::Echo, Deed::Abandon(h2::Reason::INTERNAL_ERROR)],
+            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::INTERNAL_ERROR)],
             "",
             (502, 1, 1),
         ),
         (
-            &[Deed::Echo, Deed::Abandon(h2::Reason::REFUSED_STREAM)],
+            &[Action::Echo, Action::GoAwayAndClose(h2::Reason::REFUSED_STREAM)],
             "",
             (502, 1, 1),
         ),
-        (&[Deed::Echo, Deed::Close], "", (502, 1, 1)),
-        (&[Deed::Echo, Deed::TimeOut], "", (408, 1, 1)),
-        (&[Deed::Echo, REFUSE], "", (200, 2, 1)),
-        (&[Deed::Echo, REFUSE], "{on: []}", (502, 1, 1)),
-        (&[Deed::Echo, REFUSE, REFUSE, REFUSE], "{tries: 3}", (502, 3, 1)),
-        (&[Deed::Echo, REFUSE], "{body_bytes_max: 1}", (502, 1, 1)),
-        (&[Deed::Echo, Deed::Reset(h2::Reason::CANCEL)], "", (502, 1, 1)),
-        (&[Deed::Echo, Deed::Fail], "{on: [500]}", (500, 1, 1)),
+        (&[Action::Echo, Action::Close], "", (502, 1, 1)),
+        (&[Action::Echo, Action::TimeOut], "", (408, 1, 1)),
+        (&[Action::Echo, REFUSE], "", (200, 2, 1)),
+        (&[Action::Echo, REFUSE], "{on: []}", (502, 1, 1)),
+        (&[Action::Echo, REFUSE, REFUSE, REFUSE], "{tries: 3}", (502, 3, 1)),
+        (&[Action::Echo, REFUSE], "{body_bytes_max: 1}", (502, 1, 1)),
+        (&[Action::Echo, Action::Reset(h2::Reason::CANCEL)], "", (502, 1, 1)),
+        (&[Action::Echo, Action::Fail], "{on: [500]}", (500, 1, 1)),
     ];
-    for (at, (deeds, retries, expected)) in table.into_iter().enumerate() {
-        let (upstream, requests) = does(deeds).await;
+    for (at, (actions, retries, expected)) in table.into_iter().enumerate() {
+        let (upstream, requests) = scripted_server(actions).await;
         let retries = if retries.is_empty() { "{}" } else { retries };
         let yaml = format!(
             "upstreams:\n  - name: up\n    protocol: h2\n    targets: ['http://{}']\n    retries: {retries}\n",
@@ -531,9 +531,9 @@ async fn a_post_is_sent_again_only_if_the_server_says_that_it_did_not_begin_with
         );
         let gateway = Gateway::start_with(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
         within(async {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
             let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi";
-            let response = gateway.ask(post).await;
+            let response = gateway.send(post).await;
             let seen = (
                 response.status(),
                 requests.load(SeqCst) - 1,
@@ -568,7 +568,7 @@ async fn responses_that_their_clients_do_not_take_stop_no_others_of_the_same_con
             slow.push(client);
         }
         for _ in 0..20 {
-            assert_eq!(gateway.ask(GET).await.text(), "xx");
+            assert_eq!(gateway.send(GET).await.text(), "xx");
         }
     })
     .await;

@@ -21,7 +21,7 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
         ),
     ] {
         let (closed, mut closes) = mpsc::unbounded_channel();
-        let upstream = Upstream::play(move |mut peer, _| {
+        let upstream = Upstream::spawn(move |mut peer, _| {
             let closed = closed.clone();
             async move {
                 while peer.head().await.is_some() {
@@ -37,7 +37,7 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
         let gateway = start(&upstream, more);
         within(async {
             assert_eq!(
-                gateway.ask("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
+                gateway.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.status(),
                 200
             );
             // Without either, it would take 50 s.
@@ -49,9 +49,9 @@ async fn a_connection_is_kept_no_longer_than_its_server_says_or_the_configuratio
 
 #[tokio::test]
 async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.head().await.is_some() {
-            peer.exactly(2).await;
+            peer.read_exact(2).await;
             peer.send("HTTP/1.1 200 OK\r\nKeep-Alive: timeout=0\r\nContent-Length: 0\r\n\r\n")
                 .await;
         }
@@ -60,7 +60,7 @@ async fn a_connection_that_its_server_is_about_to_end_carries_no_other_request()
     let gateway = start(&upstream, "");
     within(async {
         for _ in 0..3 {
-            assert_eq!(gateway.ask(POST).await.status(), 200);
+            assert_eq!(gateway.send(POST).await.status(), 200);
         }
     })
     .await;
@@ -92,12 +92,12 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
         {
             let count = Arc::new(AtomicUsize::new(0));
             let counter = Arc::clone(&count);
-            let upstream = Upstream::play(move |mut peer, _| {
+            let upstream = Upstream::spawn(move |mut peer, _| {
                 let counter = Arc::clone(&counter);
                 async move {
                     peer.stream.set_nodelay(true).unwrap();
                     while peer.head().await.is_some() {
-                        peer.exactly(2).await;
+                        peer.read_exact(2).await;
                         if counter.fetch_add(1, SeqCst) == 1 {
                             let linger = resets.then_some(Duration::ZERO);
                             socket2::SockRef::from(&peer.stream).set_linger(linger).unwrap();
@@ -109,8 +109,8 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
             })
             .await;
             let gateway = start(&upstream, "    retries: {on: [reset, 503]}\n");
-            assert_eq!(within(gateway.ask(POST)).await.status(), 200);
-            let response = within(gateway.ask(&POST.replace("POST", method))).await;
+            assert_eq!(within(gateway.send(POST)).await.status(), 200);
+            let response = within(gateway.send(&POST.replace("POST", method))).await;
             let expected = if method == "PUT" && is_retried {
                 (200, 2)
             } else {
@@ -129,7 +129,7 @@ async fn a_request_that_reached_the_server_is_repeated_only_if_it_is_idempotent(
 async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_received_once() {
     for last in [TIMEOUT, ""] {
         let (idle, mut connections) = mpsc::unbounded_channel();
-        let upstream = Upstream::play(move |mut peer, _| {
+        let upstream = Upstream::spawn(move |mut peer, _| {
             let idle = idle.clone();
             async move {
                 let request = peer.receive().await;
@@ -144,7 +144,7 @@ async fn a_post_that_crosses_the_end_of_an_idle_connection_is_repeated_and_recei
         .await;
         let gateway = start(&upstream, "");
         within(async {
-            assert_eq!(gateway.ask(POST).await.status(), 200);
+            assert_eq!(gateway.send(POST).await.status(), 200);
             let mut server = connections.recv().await.unwrap();
             let drop_all = socket2::SockFilter::new((libc::BPF_RET | libc::BPF_K) as u16, 0, 0, 0);
             socket2::SockRef::from(&server.stream)

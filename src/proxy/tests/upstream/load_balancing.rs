@@ -9,8 +9,8 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 /// A server that answers every request with its name; checks of `/health` by whether it is well.
 pub(crate) struct Server {
     pub(crate) upstream: Upstream,
-    asked: Arc<AtomicUsize>,
-    is_well: Arc<AtomicUsize>,
+    requests: Arc<AtomicUsize>,
+    is_healthy: Arc<AtomicUsize>,
 }
 
 impl Server {
@@ -21,7 +21,7 @@ impl Server {
     pub(crate) async fn at(address: &str, name: &'static str) -> Self {
         let (asked, is_well) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(1)));
         let (counter, well) = (Arc::clone(&asked), Arc::clone(&is_well));
-        let upstream = Upstream::play_at(address, move |mut peer, _| {
+        let upstream = Upstream::spawn_at(address, move |mut peer, _| {
             let (counter, well) = (Arc::clone(&counter), Arc::clone(&well));
             async move {
                 while let Some(request) = peer.head().await {
@@ -38,8 +38,8 @@ impl Server {
         .await;
         Self {
             upstream,
-            asked,
-            is_well,
+            requests: asked,
+            is_healthy: is_well,
         }
     }
 
@@ -47,8 +47,8 @@ impl Server {
         format!("http://{}", self.upstream.address)
     }
 
-    pub(crate) fn asked(&self) -> usize {
-        self.asked.load(SeqCst)
+    pub(crate) fn requests(&self) -> usize {
+        self.requests.load(SeqCst)
     }
 }
 
@@ -66,11 +66,11 @@ async fn weights_share_requests_out() {
     ));
     within(async {
         for _ in 0..12 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
     })
     .await;
-    assert_eq!((a.asked(), b.asked()), (9, 3));
+    assert_eq!((a.requests(), b.requests()), (9, 3));
 }
 
 #[tokio::test]
@@ -89,19 +89,19 @@ async fn the_same_key_goes_to_the_same_server_and_requests_without_one_take_turn
         let mut used = std::collections::HashSet::new();
         for user in 0..20 {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nCookie: x=1; user={user}\r\n\r\n");
-            let first = gateway.ask(&request).await.text().to_owned();
+            let first = gateway.send(&request).await.text().to_owned();
             for _ in 0..3 {
-                assert_eq!(gateway.ask(&request).await.text(), first);
+                assert_eq!(gateway.send(&request).await.text(), first);
             }
             used.insert(first);
         }
         assert_eq!(used.len(), 3);
-        let before = servers.each_ref().map(Server::asked);
+        let before = servers.each_ref().map(Server::requests);
         for _ in 0..6 {
-            gateway.ask(GET).await;
+            gateway.send(GET).await;
         }
         for (server, before) in servers.iter().zip(before) {
-            assert_eq!(server.asked(), before + 2);
+            assert_eq!(server.requests(), before + 2);
         }
     })
     .await;
@@ -124,9 +124,9 @@ async fn the_clients_address_and_a_header_are_keys_like_any_other() {
             let mut used = std::collections::HashSet::new();
             for client in 0..20 {
                 let request = format!("GET / HTTP/1.1\r\nHost: a\r\n{field}: 192.0.2.{client}\r\n\r\n");
-                let first = gateway.ask(&request).await.text().to_owned();
+                let first = gateway.send(&request).await.text().to_owned();
                 for _ in 0..3 {
-                    assert_eq!(gateway.ask(&request).await.text(), first, "{request}");
+                    assert_eq!(gateway.send(&request).await.text(), first, "{request}");
                 }
                 used.insert(first);
             }
@@ -161,8 +161,8 @@ async fn paths_and_parameters_are_keys_and_of_several_the_first_counts_that_a_re
                     let target = target.replace('N', &number.to_string());
                     format!("GET {target} HTTP/1.1\r\nHost: a\r\n\r\n")
                 });
-                let first = gateway.ask(&requests[0]).await.text().to_owned();
-                assert_eq!(gateway.ask(&requests[1]).await.text(), first, "{requests:?}");
+                let first = gateway.send(&requests[0]).await.text().to_owned();
+                assert_eq!(gateway.send(&requests[1]).await.text(), first, "{requests:?}");
                 used.insert(first);
             }
             assert_eq!(used.len(), 3, "{balance}");
@@ -175,7 +175,7 @@ async fn paths_and_parameters_are_keys_and_of_several_the_first_counts_that_a_re
 async fn the_server_with_fewer_requests_in_flight_is_chosen() {
     let release = Arc::new(Notify::new());
     let held = Arc::clone(&release);
-    let slow = Upstream::play(move |mut peer, _| {
+    let slow = Upstream::spawn(move |mut peer, _| {
         let held = Arc::clone(&held);
         async move {
             peer.head().await;
@@ -203,7 +203,7 @@ async fn the_server_with_fewer_requests_in_flight_is_chosen() {
             }
         }
         for _ in 0..20 {
-            assert_eq!(gateway.ask(GET).await.text(), "fast");
+            assert_eq!(gateway.send(GET).await.text(), "fast");
         }
         release.notify_one();
         for mut client in waiting {
@@ -217,7 +217,7 @@ async fn the_server_with_fewer_requests_in_flight_is_chosen() {
 #[tokio::test]
 async fn a_server_that_fails_requests_is_left_out_and_comes_back() {
     let (bad, good) = (Server::start("bad").await, Server::start("good").await);
-    bad.is_well.store(0, SeqCst);
+    bad.is_healthy.store(0, SeqCst);
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: ['{}', '{}']\n    ejection: {{failures: 2, base_time: 2s}}\n",
         bad.url(),
@@ -225,18 +225,18 @@ async fn a_server_that_fails_requests_is_left_out_and_comes_back() {
     ));
     within(async {
         for _ in 0..3 {
-            gateway.ask(GET).await;
+            gateway.send(GET).await;
         }
-        assert_eq!(bad.asked(), 2);
+        assert_eq!(bad.requests(), 2);
         let reading = &gateway.metrics().upstreams[0];
         assert_eq!((reading.ejections, reading.endpoints[0].is_ejected), (1, true));
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.text(), "good");
+            assert_eq!(gateway.send(GET).await.text(), "good");
         }
-        bad.is_well.store(1, SeqCst);
+        bad.is_healthy.store(1, SeqCst);
         eventually("it is asked again", async || {
-            gateway.ask(GET).await;
-            bad.asked() > 2
+            gateway.send(GET).await;
+            bad.requests() > 2
         })
         .await;
     })
@@ -247,7 +247,7 @@ async fn a_server_that_fails_requests_is_left_out_and_comes_back() {
 #[tokio::test]
 async fn a_server_that_comes_back_begins_with_a_twentieth_of_its_share() {
     let (bad, good) = (Server::start("bad").await, Server::start("good").await);
-    bad.is_well.store(0, SeqCst);
+    bad.is_healthy.store(0, SeqCst);
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: ['{}', '{}']\n    slow_start: 1h\n    \
          ejection: {{failures: 1, base_time: 50ms}}\n",
@@ -255,20 +255,20 @@ async fn a_server_that_comes_back_begins_with_a_twentieth_of_its_share() {
         good.url()
     ));
     within(async {
-        while bad.asked() == 0 {
-            gateway.ask(GET).await;
+        while bad.requests() == 0 {
+            gateway.send(GET).await;
         }
-        bad.is_well.store(1, SeqCst);
+        bad.is_healthy.store(1, SeqCst);
         eventually("it is back", async || {
-            gateway.ask(GET).await;
+            gateway.send(GET).await;
             !gateway.metrics().upstreams[0].endpoints[0].is_ejected
         })
         .await;
-        let before = bad.asked();
+        let before = bad.requests();
         for _ in 0..42 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
-        assert_eq!(bad.asked() - before, 2);
+        assert_eq!(bad.requests() - before, 2);
     })
     .await;
 }
@@ -288,29 +288,29 @@ async fn checks_take_a_server_out_and_bring_it_back_and_when_all_fail_all_are_us
         (endpoints.collect::<Vec<_>>(), reading.is_panic)
     };
     within(async {
-        a.is_well.store(0, SeqCst);
+        a.is_healthy.store(0, SeqCst);
         eventually("a is out", async || healthy() == (vec![false, true], false)).await;
-        let before = a.asked();
+        let before = a.requests();
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.text(), "b");
+            assert_eq!(gateway.send(GET).await.text(), "b");
         }
-        assert_eq!(a.asked(), before);
-        b.is_well.store(0, SeqCst);
+        assert_eq!(a.requests(), before);
+        b.is_healthy.store(0, SeqCst);
         eventually("both are out", async || healthy() == (vec![false, false], true)).await;
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.status(), 503);
+            assert_eq!(gateway.send(GET).await.status(), 503);
         }
-        assert_eq!(a.asked(), before + 2);
-        a.is_well.store(1, SeqCst);
+        assert_eq!(a.requests(), before + 2);
+        a.is_healthy.store(1, SeqCst);
         eventually("a is back", async || healthy() == (vec![true, false], false)).await;
-        assert_eq!(gateway.ask(GET).await.text(), "a");
+        assert_eq!(gateway.send(GET).await.text(), "a");
     })
     .await;
 }
 
 #[tokio::test]
 async fn a_server_whose_responses_are_mended_passes_its_checks() {
-    let server = Upstream::play(|mut peer, _| async move {
+    let server = Upstream::spawn(|mut peer, _| async move {
         peer.head().await;
         peer.send("HTTP/1.1 200 OK\nX-Odd : a\n b\nContent-Length: 0\n\n")
             .await;
@@ -344,7 +344,7 @@ async fn a_server_that_takes_connections_and_never_answers_is_taken_out_by_check
         })
         .await;
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.text(), "well");
+            assert_eq!(gateway.send(GET).await.text(), "well");
         }
     })
     .await;
@@ -354,7 +354,7 @@ async fn a_server_that_takes_connections_and_never_answers_is_taken_out_by_check
 async fn requests_beyond_the_connections_wait_in_turn_and_those_beyond_the_queue_are_refused() {
     let release = Arc::new(Notify::new());
     let held = Arc::clone(&release);
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let held = Arc::clone(&held);
         async move {
             while let Some(request) = peer.head().await {
@@ -384,7 +384,7 @@ async fn requests_beyond_the_connections_wait_in_turn_and_those_beyond_the_queue
             .await;
             clients.push(client);
         }
-        let refused = gateway.ask(GET).await;
+        let refused = gateway.send(GET).await;
         assert_eq!(refused.status(), 503);
         assert_eq!(refused.json()["message"], "upstream connection limit reached");
         for (client, path) in clients.iter_mut().zip(["/1", "/2", "/3"]) {
@@ -399,7 +399,7 @@ async fn requests_beyond_the_connections_wait_in_turn_and_those_beyond_the_queue
 
 #[tokio::test]
 async fn a_request_does_not_wait_for_a_connection_for_longer_than_it_may() {
-    let upstream = Upstream::play(|mut peer, _| async move { while peer.fill().await {} }).await;
+    let upstream = Upstream::spawn(|mut peer, _| async move { while peer.fill().await {} }).await;
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: ['http://{}']\n    connections_max: 1\n    pending_timeout: 100ms\n",
         upstream.address
@@ -408,7 +408,7 @@ async fn a_request_does_not_wait_for_a_connection_for_longer_than_it_may() {
         let mut first = gateway.connect().await;
         first.send(GET).await;
         eventually("the first is in flight", async || upstream.connections() == 1).await;
-        assert_eq!(gateway.ask(GET).await.status(), 503);
+        assert_eq!(gateway.send(GET).await.status(), 503);
         assert_eq!(gateway.metrics().upstreams[0].pending_timed_out, 1);
     })
     .await;
@@ -435,15 +435,15 @@ async fn the_example_serves_each_of_its_routes() {
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
     within(async {
         for _ in 0..20 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
         let cached = "GET /cache/x HTTP/1.1\r\nHost: a\r\nX-User: 7\r\n\r\n";
-        let first = gateway.ask(cached).await.text().to_owned();
+        let first = gateway.send(cached).await.text().to_owned();
         assert!(["one", "two"].contains(&first.as_str()));
-        assert_eq!(gateway.ask(cached).await.text(), first);
+        assert_eq!(gateway.send(cached).await.text(), first);
         // Nobody listens there.
         let call = "POST /pkg.Service/Method HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
-        assert_eq!(gateway.ask(call).await.status(), 502);
+        assert_eq!(gateway.send(call).await.status(), 502);
     })
     .await;
 }

@@ -3,8 +3,8 @@
 use crate::tests::*;
 
 /// Greets whoever signed in on a connection, and takes all that comes over it later for theirs.
-async fn greets() -> Upstream {
-    Upstream::play(|mut peer, _| async move {
+async fn ntlm_server() -> Upstream {
+    Upstream::spawn(|mut peer, _| async move {
         let mut user = None;
         while let Some(request) = peer.head().await {
             let token = request.field("authorization");
@@ -29,7 +29,7 @@ async fn greets() -> Upstream {
     .await
 }
 
-async fn say(client: &mut Peer, authorization: &str) -> (u16, String) {
+async fn send_with_auth(client: &mut Peer, authorization: &str) -> (u16, String) {
     client
         .send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{authorization}\r\n"))
         .await;
@@ -39,31 +39,31 @@ async fn say(client: &mut Peer, authorization: &str) -> (u16, String) {
 
 #[tokio::test]
 async fn a_connection_on_which_somebody_signed_in_carries_requests_of_nobody_else() {
-    let upstream = greets().await;
+    let upstream = ntlm_server().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let (mut alice, mut bob) = (gateway.connect().await, gateway.connect().await);
         for (client, scheme, name) in [(&mut alice, "NTLM", "alice"), (&mut bob, "negotiate", "bob")] {
             let signs_in = format!("Authorization: {scheme} {name}\r\n");
-            assert_eq!(say(client, &signs_in).await, (200, name.to_owned()));
+            assert_eq!(send_with_auth(client, &signs_in).await, (200, name.to_owned()));
         }
-        assert_eq!(say(&mut alice, "").await, (200, "alice".to_owned()));
-        assert_eq!(say(&mut bob, "").await, (200, "bob".to_owned()));
+        assert_eq!(send_with_auth(&mut alice, "").await, (200, "alice".to_owned()));
+        assert_eq!(send_with_auth(&mut bob, "").await, (200, "bob".to_owned()));
         // A stranger, while theirs are idle, and once they are gone.
         for _ in 0..2 {
             let mut stranger = gateway.connect().await;
-            assert_eq!(say(&mut stranger, "").await.0, 401);
+            assert_eq!(send_with_auth(&mut stranger, "").await.0, 401);
             (alice, bob) = (gateway.connect().await, gateway.connect().await);
         }
-        assert_eq!(say(&mut alice, "").await.0, 401);
-        assert_eq!(say(&mut bob, "").await.0, 401);
+        assert_eq!(send_with_auth(&mut alice, "").await.0, 401);
+        assert_eq!(send_with_auth(&mut bob, "").await.0, 401);
     })
     .await;
 }
 
 #[tokio::test]
 async fn the_messages_of_a_handshake_go_over_one_connection() {
-    let upstream = greets().await;
+    let upstream = ntlm_server().await;
     let gateway = Gateway::start(upstream.address, "");
     within(async {
         let mut clients = Vec::new();
@@ -71,11 +71,11 @@ async fn the_messages_of_a_handshake_go_over_one_connection() {
             clients.push(gateway.connect().await);
         }
         for client in &mut clients {
-            assert_eq!(say(client, "").await.0, 401);
-            assert_eq!(say(client, "Authorization: NTLM hello\r\n").await.0, 401);
+            assert_eq!(send_with_auth(client, "").await.0, 401);
+            assert_eq!(send_with_auth(client, "Authorization: NTLM hello\r\n").await.0, 401);
         }
         for (client, name) in clients.iter_mut().zip(["a", "b", "c"]) {
-            let answer = say(client, &format!("Authorization: NTLM {name}\r\n")).await;
+            let answer = send_with_auth(client, &format!("Authorization: NTLM {name}\r\n")).await;
             assert_eq!(answer, (200, name.to_owned()));
         }
     })

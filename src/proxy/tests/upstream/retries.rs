@@ -10,7 +10,7 @@ fn start(yaml: &str) -> Gateway {
     Gateway::start_with(yaml, Arc::new(|| Box::pin(std::future::ready(()))))
 }
 
-fn one(upstream: &Upstream, more: &str) -> Gateway {
+fn start_with_upstream(upstream: &Upstream, more: &str) -> Gateway {
     let target = format!("http://{}", upstream.address);
     start(&format!(
         "upstreams:\n  - name: up\n    targets: ['{target}']\n{more}"
@@ -19,12 +19,12 @@ fn one(upstream: &Upstream, more: &str) -> Gateway {
 
 /// Breaks its first `count` connections off when they have sent a whole request, and echoes bodies on the others.
 async fn breaks_first(count: usize) -> Upstream {
-    Upstream::play(move |mut peer, number| async move {
+    Upstream::spawn(move |mut peer, number| async move {
         while let Some(request) = peer.head().await {
             let length = request
                 .field("content-length")
                 .map_or(0, |length| length.parse().unwrap());
-            let body = peer.exactly(length).await;
+            let body = peer.read_exact(length).await;
             if number < count {
                 return;
             }
@@ -42,12 +42,12 @@ async fn breaks_first(count: usize) -> Upstream {
 #[tokio::test]
 async fn an_idempotent_request_is_sent_again_when_its_connection_breaks_and_a_post_is_not() {
     let upstream = breaks_first(2).await;
-    let gateway = one(&upstream, "");
+    let gateway = start_with_upstream(&upstream, "");
     within(async {
         let post = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
-        assert_eq!(gateway.ask(post).await.status(), 502);
+        assert_eq!(gateway.send(post).await.status(), 502);
         assert_eq!(upstream.connections(), 1);
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
     })
     .await;
     assert_eq!(upstream.connections(), 3);
@@ -62,8 +62,8 @@ async fn tries_are_bounded_and_can_be_switched_off() {
         ("    retries: {on: []}\n", 1),
     ] {
         let upstream = breaks_first(usize::MAX).await;
-        let gateway = one(&upstream, retries);
-        assert_eq!(within(gateway.ask(GET)).await.status(), 502);
+        let gateway = start_with_upstream(&upstream, retries);
+        assert_eq!(within(gateway.send(GET)).await.status(), 502);
         assert_eq!(upstream.connections(), connections, "{retries}");
         assert_eq!(gateway.metrics().upstreams[0].failures.iter().sum::<u64>(), 1);
     }
@@ -74,7 +74,7 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
     const IDLE: usize = 8;
     let (together, killed) = (Arc::new(Barrier::new(IDLE)), Arc::new(AtomicUsize::new(0)));
     let (barrier, counter) = (Arc::clone(&together), Arc::clone(&killed));
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let (barrier, counter) = (Arc::clone(&barrier), Arc::clone(&counter));
         async move {
             while let Some(request) = peer.head().await {
@@ -88,7 +88,7 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
         }
     })
     .await;
-    let gateway = one(&upstream, "    retries: {tries: 3}\n");
+    let gateway = start_with_upstream(&upstream, "    retries: {tries: 3}\n");
     within(async {
         let mut asking = tokio::task::JoinSet::new();
         for _ in 0..IDLE {
@@ -99,7 +99,7 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
             });
         }
         assert_eq!(asking.join_all().await, [200; IDLE]);
-        let response = gateway.ask("GET /kill HTTP/1.1\r\nHost: a\r\n\r\n").await;
+        let response = gateway.send("GET /kill HTTP/1.1\r\nHost: a\r\n\r\n").await;
         assert_eq!((response.status(), killed.load(SeqCst)), (502, 4));
     })
     .await;
@@ -107,14 +107,14 @@ async fn a_request_that_breaks_every_connection_is_sent_once_per_try_and_once_fo
 
 #[tokio::test]
 async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads_no_more() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         if peer.head().await.is_some() {
             let head = "HTTP/1.1 413 Content Too Large\r\nConnection: close\r\nContent-Length: 9\r\n\r\n";
             peer.send(&format!("{head}too large")).await;
         }
     })
     .await;
-    let gateway = one(&upstream, "");
+    let gateway = start_with_upstream(&upstream, "");
     let sent = "x".repeat(200_000);
     within(async {
         // Whether the server's answer or its end is noticed first is a matter of chance.
@@ -133,25 +133,25 @@ async fn an_upload_that_is_refused_early_gets_its_answer_though_the_server_reads
 #[tokio::test]
 async fn a_small_body_is_sent_again_whole_and_a_larger_one_is_not() {
     let upstream = breaks_first(1).await;
-    let gateway = one(&upstream, "    retries: {body_bytes_max: 5}\n");
+    let gateway = start_with_upstream(&upstream, "    retries: {body_bytes_max: 5}\n");
     let put = |body: &str| {
         let length = body.len();
         format!("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: {length}\r\n\r\n{body}")
     };
     within(async {
-        let response = gateway.ask(&put("hello")).await;
+        let response = gateway.send(&put("hello")).await;
         assert_eq!((response.status(), response.text()), (200, "hello"));
     })
     .await;
     let upstream = breaks_first(1).await;
-    let gateway = one(&upstream, "    retries: {body_bytes_max: 5}\n");
-    assert_eq!(within(gateway.ask(&put("hello!"))).await.status(), 502);
+    let gateway = start_with_upstream(&upstream, "    retries: {body_bytes_max: 5}\n");
+    assert_eq!(within(gateway.send(&put("hello!"))).await.status(), 502);
     assert_eq!(upstream.connections(), 1);
 }
 
 #[tokio::test]
 async fn any_request_goes_on_to_the_next_server_when_one_cannot_be_reached() {
-    let refusing = refusing().await;
+    let refusing = closed_address().await;
     let upstream = breaks_first(0).await;
     let targets = format!("['http://{refusing}', 'http://{}']", upstream.address);
     let gateway = start(&format!("upstreams:\n  - name: up\n    targets: {targets}\n"));
@@ -170,7 +170,7 @@ async fn any_request_goes_on_to_the_next_server_when_one_cannot_be_reached() {
 #[tokio::test]
 async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_answer_passes() {
     let answering = |status: &'static str| {
-        Upstream::play(move |mut peer, _| async move {
+        Upstream::spawn(move |mut peer, _| async move {
             while peer.head().await.is_some() {
                 peer.send(&format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\n\r\n"))
                     .await;
@@ -185,11 +185,11 @@ async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_a
     ));
     within(async {
         for _ in 0..4 {
-            assert_eq!(gateway.ask(GET).await.status(), 200);
+            assert_eq!(gateway.send(GET).await.status(), 200);
         }
         assert!(gateway.metrics().upstreams[0].retries >= 2);
-        let alone = one(&bad, more);
-        assert_eq!(alone.ask(GET).await.status(), 503);
+        let alone = start_with_upstream(&bad, more);
+        assert_eq!(alone.send(GET).await.status(), 503);
         assert_eq!(alone.metrics().upstreams[0].retries, 2);
         // A connection whose response was read to its end is used again.
         assert_eq!(alone.metrics().upstream_connections, 1);
@@ -199,17 +199,17 @@ async fn a_status_that_the_configuration_names_is_tried_elsewhere_and_the_last_a
 
 #[tokio::test]
 async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         peer.head().await.unwrap();
-        peer.exactly(5).await;
+        peer.read_exact(5).await;
         let head = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 10\r\n\r\n";
         peer.send(&format!("{head}hello")).await;
         // The rest of the request still comes.
-        assert_eq!(peer.exactly(5).await, b"56789");
+        assert_eq!(peer.read_exact(5).await, b"56789");
         peer.send("world").await;
     })
     .await;
-    let gateway = one(&upstream, "    retries: {on: [503], budget: 0, budget_min: 0}\n");
+    let gateway = start_with_upstream(&upstream, "    retries: {on: [503], budget: 0, budget_min: 0}\n");
     within(async {
         let mut client = gateway.connect().await;
         client
@@ -217,7 +217,7 @@ async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
             .await;
         assert_eq!(client.head().await.unwrap().status(), 503);
         client.send("56789").await;
-        assert_eq!(client.exactly(10).await, b"helloworld");
+        assert_eq!(client.read_exact(10).await, b"helloworld");
     })
     .await;
     assert_eq!(upstream.connections(), 1);
@@ -225,14 +225,14 @@ async fn an_early_answer_that_is_not_tried_elsewhere_after_all_arrives_whole() {
 
 #[tokio::test]
 async fn a_server_has_all_of_its_time_however_long_a_request_waited_for_its_connection() {
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         while peer.head().await.is_some() {
             tokio::time::sleep(Duration::from_secs(2)).await;
             peer.send("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").await;
         }
     })
     .await;
-    let gateway = one(
+    let gateway = start_with_upstream(
         &upstream,
         "    connections_max: 1\n    pending_timeout: 1m\n    response_timeout: 3s\n",
     );
@@ -242,7 +242,7 @@ async fn a_server_has_all_of_its_time_however_long_a_request_waited_for_its_conn
         while upstream.connections() < 1 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(gateway.ask(GET).await.status(), 200);
+        assert_eq!(gateway.send(GET).await.status(), 200);
         assert_eq!(first.receive().await.status(), 200);
     })
     .await;
@@ -253,7 +253,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
     const CLIENTS: usize = 20;
     let (all_there, refused) = (Arc::new(Barrier::new(CLIENTS)), Arc::new(Semaphore::new(0)));
     let (barrier, told) = (Arc::clone(&all_there), Arc::clone(&refused));
-    let upstream = Upstream::play(move |mut peer, number| {
+    let upstream = Upstream::spawn(move |mut peer, number| {
         let (barrier, told) = (Arc::clone(&barrier), Arc::clone(&told));
         async move {
             peer.head().await;
@@ -265,7 +265,7 @@ async fn the_budget_bounds_retries_when_everything_fails_at_once() {
         }
     })
     .await;
-    let gateway = one(
+    let gateway = start_with_upstream(
         &upstream,
         "    retries: {budget: 0.1, budget_min: 1}\n    ejection: {failures: 0}\n",
     );
@@ -316,14 +316,14 @@ async fn a_server_that_does_not_accept_connections_is_given_up() {
     let gateway = start(&format!(
         "upstreams:\n  - name: up\n    targets: ['http://{address}']\n    connect_timeout: 100ms\n"
     ));
-    let response = within(gateway.ask(GET)).await;
+    let response = within(gateway.send(GET)).await;
     assert_eq!(response.status(), 504);
     assert_eq!(response.json()["message"], "upstream connect timeout");
 }
 
 #[tokio::test]
 async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_response_began() {
-    let upstream = Upstream::play(|mut peer, number| async move {
+    let upstream = Upstream::spawn(|mut peer, number| async move {
         peer.head().await;
         if number > 0 {
             peer.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")
@@ -339,9 +339,9 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
         peer.fill().await;
     })
     .await;
-    let gateway = one(&upstream, "    total_timeout: 300ms\n");
+    let gateway = start_with_upstream(&upstream, "    total_timeout: 300ms\n");
     within(async {
-        let response = gateway.ask(GET).await;
+        let response = gateway.send(GET).await;
         assert_eq!(response.status(), 504);
         assert_eq!(response.json()["message"], "total request timeout exceeded");
         let mut client = gateway.connect().await;
@@ -365,7 +365,7 @@ async fn a_request_that_takes_too_long_in_all_is_given_up_before_and_after_its_r
 #[tokio::test]
 async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() {
     let (closed, mut closes) = tokio::sync::mpsc::unbounded_channel();
-    let upstream = Upstream::play(move |mut peer, _| {
+    let upstream = Upstream::spawn(move |mut peer, _| {
         let closed = closed.clone();
         async move {
             peer.head().await;
@@ -376,12 +376,12 @@ async fn a_response_that_stands_still_is_broken_off_and_its_connection_closed() 
         }
     })
     .await;
-    let gateway = one(&upstream, "    idle_timeout: 100ms\n");
+    let gateway = start_with_upstream(&upstream, "    idle_timeout: 100ms\n");
     within(async {
         let mut client = gateway.connect().await;
         client.send(GET).await;
         client.head().await.unwrap();
-        assert_eq!(client.exactly(4).await, b"half");
+        assert_eq!(client.read_exact(4).await, b"half");
         assert!(client.is_at_end().await);
         assert_eq!(closes.recv().await, Some(()));
     })

@@ -1,7 +1,7 @@
 //! Targets whose addresses somebody else says, as pods come and go.
 
 use tokio::sync::Notify;
-use weir_config::{Layer, Surroundings};
+use weir_config::{Layer, HostInfo};
 
 use super::load_balancing::Server;
 use crate::tests::*;
@@ -11,47 +11,47 @@ const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const SERVICE: &str = "service:shop/cart:80";
 
 /// A gateway before the service, and what says where that is.
-fn before_service() -> (Gateway, watch::Sender<ServiceAddresses>) {
+fn service_gateway() -> (Gateway, watch::Sender<ServiceAddresses>) {
     let yaml = format!("upstreams:\n  - {{name: cart, targets: '{SERVICE}', connect_timeout: 5m}}\n");
-    let layer = Layer::from_yaml("test", &with_head(&yaml)).unwrap();
-    let surroundings = Surroundings {
+    let layer = Layer::from_yaml("test", &with_defaults(&yaml)).unwrap();
+    let surroundings = HostInfo {
         services: true,
-        ..Surroundings::default()
+        ..HostInfo::default()
     };
     let config = Config::resolve(layer, &surroundings).unwrap_or_else(|errors| panic!("{errors}"));
     let (said, addresses) = watch::channel(ServiceAddresses::new());
-    let shared = wired_by(config, Arc::new(|| Box::pin(std::future::ready(()))));
+    let shared = build_shared_from(config, Arc::new(|| Box::pin(std::future::ready(()))));
     (Gateway::serve(shared.with_services(addresses)), said)
 }
 
-fn at(addresses: &[SocketAddr]) -> ServiceAddresses {
+fn service_at(addresses: &[SocketAddr]) -> ServiceAddresses {
     ServiceAddresses::from([(SERVICE.to_owned(), addresses.to_vec())])
 }
 
 #[tokio::test]
 async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
     let (first, second) = (Server::start("first").await, Server::start("second").await);
-    let (gateway, said) = before_service();
+    let (gateway, said) = service_gateway();
     within(async {
-        assert_eq!(gateway.ask(GET).await.status(), 503);
+        assert_eq!(gateway.send(GET).await.status(), 503);
         for server in [&first, &second] {
             let address = server.upstream.address;
-            said.send_replace(at(&[address]));
+            said.send_replace(service_at(&[address]));
             let name = format!("{SERVICE} ({address})");
             eventually("it is known", async || {
                 let endpoints = gateway.metrics().upstreams.remove(0).endpoints;
                 endpoints.len() == 1 && endpoints[0].name == name
             })
             .await;
-            assert_eq!(gateway.ask(GET).await.status(), 200);
-            assert_eq!(server.asked(), 1);
+            assert_eq!(gateway.send(GET).await.status(), 200);
+            assert_eq!(server.requests(), 1);
         }
         said.send_replace(ServiceAddresses::new());
         eventually("it is gone", async || {
             gateway.metrics().upstreams[0].endpoints.is_empty()
         })
         .await;
-        assert_eq!(gateway.ask(GET).await.status(), 503);
+        assert_eq!(gateway.send(GET).await.status(), 503);
     })
     .await;
 }
@@ -60,7 +60,7 @@ async fn a_service_is_where_it_is_said_to_be_and_nowhere_is_a_503_at_once() {
 async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
     let (asked, released) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let (tells, waits) = (Arc::clone(&asked), Arc::clone(&released));
-    let pod = Upstream::play(move |mut peer, _| {
+    let pod = Upstream::spawn(move |mut peer, _| {
         let (tells, waits) = (Arc::clone(&tells), Arc::clone(&waits));
         async move {
             peer.head().await.unwrap();
@@ -71,8 +71,8 @@ async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
         }
     })
     .await;
-    let (gateway, said) = before_service();
-    said.send_replace(at(&[pod.address]));
+    let (gateway, said) = service_gateway();
+    said.send_replace(service_at(&[pod.address]));
     within(async {
         eventually("it is known", async || {
             !gateway.metrics().upstreams[0].endpoints.is_empty()
@@ -86,7 +86,7 @@ async fn what_is_in_flight_to_a_pod_that_goes_finishes() {
             gateway.metrics().upstreams[0].endpoints.is_empty()
         })
         .await;
-        assert_eq!(gateway.ask(GET).await.status(), 503);
+        assert_eq!(gateway.send(GET).await.status(), 503);
         released.notify_one();
         assert_eq!(client.receive().await.text(), "last");
     })

@@ -7,13 +7,13 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use crate::telemetry::metrics::labels::{ReloadOutcome, UpstreamFailure};
-use crate::tests::downstream::tls::{Authority, Issued, ONE, replace, secured};
+use crate::tests::downstream::tls::{TestCa, CertAndKey, ONE_CERT, replace, tls_gateway};
 use crate::tests::*;
 
 const GET: &str = "GET /x HTTP/1.1\r\nHost: shop.test\r\n\r\n";
 
 /// A gateway before `server`, with `more` about its upstream; `FOLDER` in it is the authority's.
-fn before(server: SocketAddr, authority: &Authority, more: &str) -> Gateway {
+fn gateway_for(server: SocketAddr, authority: &TestCa, more: &str) -> Gateway {
     let more = more.replace("FOLDER", &authority.folder.path().display().to_string());
     Gateway::start_with(
         &format!("upstreams:\n  - {{name: up, targets: ['https://{server}'], {more}}}\n"),
@@ -23,9 +23,9 @@ fn before(server: SocketAddr, authority: &Authority, more: &str) -> Gateway {
 
 #[tokio::test]
 async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believed() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
-    authority.place("a", &["a.test"]);
-    let (server, _upstream) = secured(&authority, ONE, "").await;
+    let (authority, stranger) = (TestCa::new(), TestCa::new());
+    authority.install("a", &["a.test"]);
+    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     let table = [
         (
             "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}",
@@ -47,8 +47,8 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
         ("tls: {insecure_accept_any_certificate: true}", &stranger, 200),
     ];
     for (tls, authority, status) in table {
-        let gateway = before(server.address(), authority, tls);
-        assert_eq!(within(gateway.ask(GET)).await.status(), status, "{tls}");
+        let gateway = gateway_for(server.address(), authority, tls);
+        assert_eq!(within(gateway.send(GET)).await.status(), status, "{tls}");
         let failures = gateway.metrics().upstreams[0].failures;
         let expected = u64::from(status == 502);
         assert_eq!(
@@ -61,8 +61,8 @@ async fn a_server_has_to_prove_its_name_unless_it_is_said_that_anybody_is_believ
 
 #[tokio::test]
 async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
-    let authority = Authority::new();
-    let Issued { cert, key } = authority.issue(&["a.test"]);
+    let authority = TestCa::new();
+    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     for version in [&TLS12, &TLS13] {
@@ -73,7 +73,7 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
             .with_single_cert(chain.clone(), key.clone_key())
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
-        let server = Upstream::play(move |peer, _| {
+        let server = Upstream::spawn(move |peer, _| {
             let accepting = acceptor.accept(peer.stream);
             async move {
                 let mut peer = Peer::new(accepting.await.unwrap());
@@ -84,26 +84,26 @@ async fn servers_that_speak_one_version_of_tls_alone_are_reached() {
         })
         .await;
         let trust = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-        let gateway = before(server.address, &authority, trust);
-        assert_eq!(within(gateway.ask(GET)).await.text(), "ok", "{version:?}");
+        let gateway = gateway_for(server.address, &authority, trust);
+        assert_eq!(within(gateway.send(GET)).await.text(), "ok", "{version:?}");
     }
 }
 
 #[tokio::test]
 async fn the_protocol_is_what_both_ends_agree_on() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let (server, _upstream) = secured(&authority, ONE, "request_via: true").await;
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "request_via: true").await;
     for (protocol, via) in [("http1", "1.1 weir"), ("h2", "2 weir"), ("auto", "2 weir")] {
         let tls = "tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-        let gateway = before(
+        let gateway = gateway_for(
             server.address(),
             &authority,
             &format!("protocol: {protocol}, {tls}"),
         );
         within(async {
             for _ in 0..3 {
-                let response = gateway.ask(GET).await;
+                let response = gateway.send(GET).await;
                 // What the second gateway says of how it was asked, as its own server saw it.
                 let seen = response.text().to_ascii_lowercase();
                 assert!(seen.contains(&format!("via: {via}\r\n")), "{protocol}: {seen}");
@@ -117,18 +117,18 @@ async fn the_protocol_is_what_both_ends_agree_on() {
 
 #[tokio::test]
 async fn a_server_that_asks_for_a_certificate_is_shown_the_one_that_is_configured() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    authority.place("gateway", &["gateway.test"]);
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    authority.install("gateway", &["gateway.test"]);
     let client_ca = "client_ca: FOLDER/ca.pem, client_auth: required";
-    let (server, _upstream) = secured(&authority, &format!("{ONE}, {client_ca}"), "").await;
+    let (server, _upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, {client_ca}"), "").await;
     let trust = "ca_file: FOLDER/ca.pem, server_name: a.test";
     let own = "certificate: FOLDER/gateway.pem, key: FOLDER/gateway.key";
     within(async {
-        let stranger = before(server.address(), &authority, &format!("tls: {{{trust}}}"));
-        assert_eq!(stranger.ask(GET).await.status(), 502);
-        let known = before(server.address(), &authority, &format!("tls: {{{trust}, {own}}}"));
-        assert_eq!(known.ask(GET).await.status(), 200);
+        let stranger = gateway_for(server.address(), &authority, &format!("tls: {{{trust}}}"));
+        assert_eq!(stranger.send(GET).await.status(), 502);
+        let known = gateway_for(server.address(), &authority, &format!("tls: {{{trust}, {own}}}"));
+        assert_eq!(known.send(GET).await.status(), 200);
     })
     .await;
 }
@@ -136,18 +136,18 @@ async fn a_server_that_asks_for_a_certificate_is_shown_the_one_that_is_configure
 #[tokio::test]
 async fn the_example_reaches_a_server_that_wants_to_know_the_gateway() {
     const EXAMPLE: &str = include_str!("../../../../docs/examples/secure-upstream.yaml");
-    let authority = Authority::new();
-    authority.place("a", &["api.partner.example"]);
-    authority.place("gateway", &["gateway.test"]);
+    let authority = TestCa::new();
+    authority.install("a", &["api.partner.example"]);
+    authority.install("gateway", &["gateway.test"]);
     std::fs::copy(authority.path("ca.pem"), authority.path("partner-ca.pem")).unwrap();
     let client_ca = "client_ca: FOLDER/ca.pem, client_auth: required";
-    let (server, _upstream) = secured(&authority, &format!("{ONE}, {client_ca}"), "").await;
+    let (server, _upstream) = tls_gateway(&authority, &format!("{ONE_CERT}, {client_ca}"), "").await;
     let yaml = EXAMPLE
         .replace("/etc/weir/tls", &authority.folder.path().display().to_string())
         .replace("127.0.0.1:8000", "127.0.0.1:0")
         .replace("127.0.0.1:9443", &server.address().to_string());
     let gateway = Gateway::run(&yaml, Arc::new(|| Box::pin(std::future::ready(()))));
-    let response = within(gateway.ask(GET)).await;
+    let response = within(gateway.send(GET)).await;
     assert_eq!(response.status(), 200, "{}", response.text());
     let seen = response.text().to_ascii_lowercase();
     assert!(seen.contains("host: api.partner.example\r\n"), "{seen}");
@@ -155,9 +155,9 @@ async fn the_example_reaches_a_server_that_wants_to_know_the_gateway() {
 
 #[tokio::test]
 async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
-    let authority = Authority::new();
-    authority.place("a", &["a.test"]);
-    let upstream = Upstream::play(|mut peer, _| async move {
+    let authority = TestCa::new();
+    authority.install("a", &["a.test"]);
+    let upstream = Upstream::spawn(|mut peer, _| async move {
         let head = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
         peer.head().await.unwrap();
         peer.send(head).await;
@@ -169,7 +169,7 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
     .await;
     let folder = authority.folder.path().display().to_string();
     let secure_listener = |target: &str, trust: &str| {
-        let certificates = ONE.replace("FOLDER", &folder);
+        let certificates = ONE_CERT.replace("FOLDER", &folder);
         let yaml = format!(
             "node_id: n1\nlisten: [{{address: '127.0.0.1:0', tls: {{{certificates}}}}}]\nproxy: {{workers: 1}}\n\
              upstreams: [{{name: up, targets: ['{target}']{trust}}}]\n"
@@ -188,7 +188,7 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
             client.send(handshake).await;
             assert_eq!(client.head().await.unwrap().status(), 101, "{protocol}");
             client.send("over and out").await;
-            assert_eq!(client.exactly(12).await, b"OVER AND OUT");
+            assert_eq!(client.read_exact(12).await, b"OVER AND OUT");
         })
         .await;
     }
@@ -196,8 +196,8 @@ async fn a_tunnel_goes_through_tls_on_both_sides_of_a_gateway() {
 
 #[tokio::test]
 async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there_is_no_other() {
-    let authority = Authority::new();
-    let Issued { cert, key } = authority.issue(&["a.test"]);
+    let authority = TestCa::new();
+    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
     let mut config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
@@ -208,7 +208,7 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
         .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
     let acceptor = TlsAcceptor::from(Arc::new(config));
-    let server = Upstream::play(move |peer, _| {
+    let server = Upstream::spawn(move |peer, _| {
         let accepting = acceptor.accept(peer.stream);
         async move {
             // A client that offers nothing else is turned away.
@@ -224,11 +224,11 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
     })
     .await;
     let trust = "protocol: auto, tls: {ca_file: FOLDER/ca.pem, server_name: a.test}";
-    let gateway = before(server.address, &authority, trust);
+    let gateway = gateway_for(server.address, &authority, trust);
     within(async {
         let wish = "Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
         for request in [GET, &GET.replace("\r\n\r\n", &format!("\r\n{wish}")), GET] {
-            let response = gateway.ask(request).await;
+            let response = gateway.send(request).await;
             assert_eq!((response.status(), response.text()), (200, "plain"));
         }
     })
@@ -238,27 +238,27 @@ async fn an_upgrade_does_not_keep_others_from_http2_and_goes_without_where_there
 
 #[tokio::test]
 async fn changed_files_are_taken_up_for_new_connections_and_what_is_broken_changes_nothing() {
-    let (authority, stranger) = (Authority::new(), Authority::new());
-    authority.place("a", &["a.test"]);
-    let (server, _upstream) = secured(&authority, ONE, "").await;
+    let (authority, stranger) = (TestCa::new(), TestCa::new());
+    authority.install("a", &["a.test"]);
+    let (server, _upstream) = tls_gateway(&authority, ONE_CERT, "").await;
     // Each request makes a connection.
     let each = "idle_connections: 0, ejection: {failures: 0}";
     let tls = format!("{each}, tls: {{ca_file: FOLDER/ca.pem, server_name: a.test}}");
-    let gateway = before(server.address(), &stranger, &tls);
-    assert_eq!(within(gateway.ask(GET)).await.status(), 502);
+    let gateway = gateway_for(server.address(), &stranger, &tls);
+    assert_eq!(within(gateway.send(GET)).await.status(), 502);
     let known = std::fs::read_to_string(authority.path("ca.pem")).unwrap();
     replace(&stranger.path("ca.pem"), &known);
     eventually("the request succeeds", async || {
-        gateway.ask(GET).await.status() == 200
+        gateway.send(GET).await.status() == 200
     })
     .await;
     replace(&stranger.path("ca.pem"), "no certificate");
     let refused = || gateway.metrics().certificate_reloads[ReloadOutcome::Refused as usize];
     eventually("the reload is rejected", async || refused() == 1).await;
     assert_eq!(gateway.metrics().certificates_refused, 1);
-    let before = gateway.metrics().upstream_connections;
-    assert_eq!(within(gateway.ask(GET)).await.status(), 200);
-    assert_eq!(gateway.metrics().upstream_connections, before + 1);
+    let gateway_for = gateway.metrics().upstream_connections;
+    assert_eq!(within(gateway.send(GET)).await.status(), 200);
+    assert_eq!(gateway.metrics().upstream_connections, gateway_for + 1);
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
                 upstreams: [{name: up, targets: ['https://a.test'], tls: {ca_file: /nonexistent/ca.pem}}]\n";
     let config = Config::from_yaml("test", yaml).unwrap();
     let limiter = Limiter::new(Vec::new(), config.sync.mode, config.sync.significance, 64);
-    let on_due: OnDue = Arc::new(|| Box::pin(std::future::ready(())));
+    let on_due: GossipWaker = Arc::new(|| Box::pin(std::future::ready(())));
     let hasher = IdentityHasher::new([7; 16]);
     let shared = Arc::new(ProxyShared::new(
         Arc::new(config),
@@ -275,7 +275,7 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
         hasher,
         on_due,
     ));
-    let error = Proxy::start(&shared, &opened())
+    let error = Proxy::start(&shared, &open_gate())
         .err()
         .expect("an error")
         .to_string();
@@ -284,8 +284,8 @@ fn a_file_that_cannot_be_used_keeps_the_gateway_from_starting() {
 
 #[tokio::test]
 async fn a_missing_close_notify_ends_only_a_response_without_framing() {
-    let authority = Authority::new();
-    let Issued { cert, key } = authority.issue(&["a.test"]);
+    let authority = TestCa::new();
+    let CertAndKey { cert, key } = authority.issue(&["a.test"]);
     let chain = vec![CertificateDer::from_pem_slice(cert.as_bytes()).unwrap()];
     let config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -299,7 +299,7 @@ async fn a_missing_close_notify_ends_only_a_response_without_framing() {
         ("Transfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n", false),
     ] {
         let acceptor = acceptor.clone();
-        let upstream = Upstream::play(move |peer, _| {
+        let upstream = Upstream::spawn(move |peer, _| {
             let accepting = acceptor.accept(peer.stream);
             async move {
                 let mut peer = Peer::new(accepting.await.unwrap());
@@ -309,16 +309,16 @@ async fn a_missing_close_notify_ends_only_a_response_without_framing() {
             }
         })
         .await;
-        let gateway = before(
+        let gateway = gateway_for(
             upstream.address,
             &authority,
             "tls: {insecure_accept_any_certificate: true}",
         );
         let mut client = gateway.connect().await;
         client.send(GET).await;
-        assert!(within(client.until("hello\r\n")).await.is_some());
+        assert!(within(client.read_until("hello\r\n")).await.is_some());
         assert_eq!(
-            within(client.until("0\r\n\r\n")).await.is_some(),
+            within(client.read_until("0\r\n\r\n")).await.is_some(),
             is_complete,
             "{rest}"
         );

@@ -19,7 +19,7 @@ fn serve(path: &Path, name: &'static str) -> Arc<AtomicUsize> {
                     let length = request
                         .field("content-length")
                         .map_or(0, |it| it.parse().unwrap());
-                    let body = String::from_utf8(peer.exactly(length).await).unwrap();
+                    let body = String::from_utf8(peer.read_exact(length).await).unwrap();
                     let length = name.len() + length;
                     peer.send(&format!(
                         "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\n\r\n{name}{body}"
@@ -56,15 +56,15 @@ async fn connections_are_pooled_carry_large_bodies_and_are_replaced_when_the_ser
     let folder = tempfile::tempdir().unwrap();
     let gateway = start(folder.path(), &["a"], "");
     within(async {
-        assert_eq!(gateway.ask(&post("/", "")).await.status(), 502);
+        assert_eq!(gateway.send(&post("/", "")).await.status(), 502);
         let connections = serve(&folder.path().join("a"), "a");
         let large = "0123456789".repeat(100_000);
         for body in ["", "x", &large] {
-            assert!(gateway.ask(&post("/", body)).await.text() == format!("a{body}"));
+            assert!(gateway.send(&post("/", body)).await.text() == format!("a{body}"));
         }
         assert_eq!(connections.load(SeqCst), 1);
         for _ in 0..20 {
-            assert_eq!(gateway.ask(&post("/close", "x")).await.text(), "ax");
+            assert_eq!(gateway.send(&post("/close", "x")).await.text(), "ax");
         }
     })
     .await;
@@ -86,7 +86,7 @@ async fn sockets_are_balanced_and_health_checked_and_a_missing_one_is_skipped() 
         eventually("a health check", async || a.load(SeqCst) > 0).await;
         let mut seen = std::collections::BTreeSet::new();
         for _ in 0..12 {
-            seen.insert(gateway.ask(&post("/", "")).await.text().to_owned());
+            seen.insert(gateway.send(&post("/", "")).await.text().to_owned());
         }
         assert_eq!(Vec::from_iter(seen), ["a", "b"]);
     })

@@ -33,10 +33,10 @@ impl ServedCertificate {
     /// One of both cannot be used, or they do not belong together.
     pub(super) fn new(cert: &PemFile, key: &PemFile, hosts: &[String]) -> Result<Self, TlsError> {
         let chain = cert.chain()?;
-        let own = chain
+        let leaf = chain
             .first()
-            .ok_or_else(|| cert.unusable("no certificate found".to_owned()))?;
-        let parsed = parse(own).map_err(|why| cert.unusable(why))?;
+            .ok_or_else(|| cert.invalid("no certificate found".to_owned()))?;
+        let parsed = parse(leaf).map_err(|reason| cert.invalid(reason))?;
         let validity = parsed.tbs_certificate().validity();
         let hosts = if hosts.is_empty() {
             dns_names(&parsed)
@@ -45,7 +45,7 @@ impl ServedCertificate {
         };
         let not_after = validity.not_after.to_unix_duration().as_secs();
         Ok(Self {
-            key: cert.certified(key)?,
+            key: cert.certified_key(key)?,
             hosts,
             subject: parsed.tbs_certificate().subject().to_string(),
             not_after,
@@ -53,7 +53,7 @@ impl ServedCertificate {
     }
 
     /// The first name that it is served for, or else whom it was issued to.
-    pub(super) fn whose(&self) -> &str {
+    pub(super) fn display_name(&self) -> &str {
         self.hosts.first().unwrap_or(&self.subject)
     }
 }
@@ -80,12 +80,12 @@ fn dns_names(certificate: &Certificate) -> Vec<String> {
 
 /// Chooses a certificate by the name that the client asks for (SNI, RFC 6066 §3): one for that very name, else one whose
 /// wildcard covers it, else the first of all.
-pub(super) struct CertificatesByName {
+pub(super) struct SniResolver {
     by_host: HashMap<String, Vec<Arc<CertifiedKey>>>,
     first: Arc<CertifiedKey>,
 }
 
-impl CertificatesByName {
+impl SniResolver {
     /// `None` without a certificate.
     pub(super) fn new(served: &[ServedCertificate]) -> Option<Self> {
         let mut by_host = HashMap::<_, Vec<_>>::new();
@@ -107,20 +107,20 @@ impl CertificatesByName {
             .as_deref()
             .and_then(|host| host.split_once('.'))
             .map(|(_, parent)| format!("*.{parent}"));
-        let of = |host: Option<String>| host.and_then(|host| self.by_host.get(&host));
-        let named = of(host).into_iter().chain(of(wildcard)).flatten();
+        let lookup = |host: Option<String>| host.and_then(|host| self.by_host.get(&host));
+        let named = lookup(host).into_iter().chain(lookup(wildcard)).flatten();
         named.chain(std::iter::once(&self.first))
     }
 }
 
 /// Key material never shows in a log.
-impl std::fmt::Debug for CertificatesByName {
+impl std::fmt::Debug for SniResolver {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_list().entries(self.by_host.keys()).finish()
     }
 }
 
-impl ResolvesServerCert for CertificatesByName {
+impl ResolvesServerCert for SniResolver {
     /// Several certificates for one name differ in their kind of key; the client gets one that it can check.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let fits = |key: &&Arc<CertifiedKey>| key.key.choose_scheme(hello.signature_schemes()).is_some();

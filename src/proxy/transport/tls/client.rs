@@ -19,7 +19,7 @@ use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientTlsOptions<'a> {
     /// How the upstream proves who it is.
-    pub(crate) check: ServerCheck<'a>,
+    pub(crate) trust: ServerTrust<'a>,
     /// What Weir proves itself with, if it has to (mutual TLS).
     pub(crate) identity: Option<ClientIdentity<'a>>,
     /// Whether HTTP/2 is offered (ALPN), beside HTTP/1.1.
@@ -28,13 +28,13 @@ pub(crate) struct ClientTlsOptions<'a> {
 
 /// How an upstream proves who it is.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ServerCheck<'a> {
+pub(crate) enum ServerTrust<'a> {
     /// By a chain to an authority that the system trusts.
     System,
     /// By a chain to an authority in this file.
-    Authorities(&'a Path),
+    CaFile(&'a Path),
     /// Not at all: whoever answers is believed. For test environments.
-    None,
+    Insecure,
 }
 
 /// The files of a client certificate.
@@ -54,28 +54,28 @@ pub(crate) struct ClientTls {
 }
 
 impl ClientTls {
-    /// Reads the files that `options` name; blocks. `None` when `known` was made of what they hold.
+    /// Reads the files that `options` name; blocks. `Insecure` when `known` was made of what they hold.
     ///
     /// # Errors
     /// A file cannot be read or used, or the system has no authorities.
     pub(crate) fn load(
         options: &ClientTlsOptions<'_>,
-        known: Option<&Self>,
+        current: Option<&Self>,
     ) -> Result<Option<Self>, TlsError> {
-        let files = Files::read(options)?;
+        let files = PemFiles::read(options)?;
         let digest = digest(files.iter());
-        if known.is_some_and(|known| known.digest == digest) {
+        if current.is_some_and(|current| current.digest == digest) {
             return Ok(None);
         }
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::Setup(error.to_string()))?
             .dangerous()
-            .with_custom_certificate_verifier(verifier(options.check, files.authorities.as_ref())?);
+            .with_custom_certificate_verifier(verifier(options.trust, files.ca.as_ref())?);
         let mut config = match files.identity {
             None => builder.with_no_client_auth(),
             Some((cert, key)) => {
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified(&key)?)))
+                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(cert.certified_key(&key)?)))
             }
         };
         config.alpn_protocols = if options.http2 {
@@ -121,27 +121,27 @@ fn name(host: &str) -> io::Result<ServerName<'static>> {
 }
 
 /// Whether both ends agreed on HTTP/2.
-pub(crate) fn speaks_http2<S>(stream: &TlsStream<S>) -> bool {
+pub(crate) fn is_http2<S>(stream: &TlsStream<S>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2)
 }
 
 /// The files that options name, as they are now.
-struct Files {
-    authorities: Option<PemFile>,
+struct PemFiles {
+    ca: Option<PemFile>,
     /// A certificate with its key.
     identity: Option<(PemFile, PemFile)>,
 }
 
-impl Files {
+impl PemFiles {
     fn read(options: &ClientTlsOptions<'_>) -> Result<Self, TlsError> {
         let identity = options.identity.map(|identity| {
             let cert = PemFile::read(identity.cert)?;
             Ok::<_, TlsError>((cert, PemFile::read(identity.key)?))
         });
         Ok(Self {
-            authorities: match options.check {
-                ServerCheck::Authorities(path) => Some(PemFile::read(path)?),
-                ServerCheck::System | ServerCheck::None => None,
+            ca: match options.trust {
+                ServerTrust::CaFile(path) => Some(PemFile::read(path)?),
+                ServerTrust::System | ServerTrust::Insecure => None,
             },
             identity: identity.transpose()?,
         })
@@ -149,15 +149,15 @@ impl Files {
 
     fn iter(&self) -> impl Iterator<Item = &PemFile> {
         let identity = self.identity.iter().flat_map(|(cert, key)| [cert, key]);
-        identity.chain(&self.authorities)
+        identity.chain(&self.ca)
     }
 }
 
-/// Returns the verifier for `check`, whose CA file is `authorities`.
-fn verifier(check: ServerCheck<'_>, authorities: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
-    let verifier = match (check, authorities) {
-        (ServerCheck::None, _) => Ok(ServerVerifier::insecure()),
-        (_, Some(file)) => ServerVerifier::private(&file.authorities()?),
+/// Returns the verifier for `trust`, whose CA file is `ca`.
+fn verifier(trust: ServerTrust<'_>, ca: Option<&PemFile>) -> Result<Arc<ServerVerifier>, TlsError> {
+    let verifier = match (trust, ca) {
+        (ServerTrust::Insecure, _) => Ok(ServerVerifier::insecure()),
+        (_, Some(file)) => ServerVerifier::private(&file.ca_certs()?),
         (_, None) => ServerVerifier::public(&system_roots()?),
     };
     verifier

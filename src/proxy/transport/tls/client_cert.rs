@@ -1,7 +1,7 @@
 //! What upstreams are told of a verified client certificate: the field `X-Forwarded-Client-Cert` in Envoy's format.
 //! Pure.
 //!
-//! `Hash` is the SHA-256 of the certificate, `Subject` its subject as RFC 4514 writes it, then its `URI` and `DNS` names.
+//! `Hash` is the SHA-256 of the certificate, `RequestAttrs` its subject as RFC 4514 writes it, then its `URI` and `DNS` names.
 //! Whoever got a certificate from an authority that Weir trusts may have chosen the names in it, so nothing in a name
 //! can end its value and begin another: what could is escaped, or left out.
 
@@ -52,14 +52,14 @@ pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
     // What has been verified can be read; where this reader is stricter, the hash still names it.
     if let Ok(parsed) = parse(certificate) {
         let subject = parsed.tbs_certificate().subject().to_string();
-        add(&mut text, &format!(";Subject=\"{}\"", escape_subject(&subject)));
+        push_if_fits(&mut text, &format!(";Subject=\"{}\"", escape_subject(&subject)));
         for name in alternative_names(&parsed) {
             match &name {
                 GeneralName::UniformResourceIdentifier(uri) => {
-                    add(&mut text, &format!(";URI={}", escape_uri(uri.as_str())));
+                    push_if_fits(&mut text, &format!(";URI={}", escape_uri(uri.as_str())));
                 }
                 GeneralName::DnsName(host) if is_host(host.as_str()) => {
-                    add(&mut text, &format!(";DNS={}", host.as_str()));
+                    push_if_fits(&mut text, &format!(";DNS={}", host.as_str()));
                 }
                 _ => {}
             }
@@ -68,7 +68,7 @@ pub(super) fn header_value(certificate: &CertificateDer<'_>) -> HeaderValue {
     HeaderValue::try_from(text).expect("what is not visible ASCII has been escaped")
 }
 
-fn add(text: &mut String, part: &str) {
+fn push_if_fits(text: &mut String, part: &str) {
     if text.len() + part.len() <= BYTES_MAX {
         text.push_str(part);
     }

@@ -12,18 +12,18 @@ const WARN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// What has been warned of, and when.
 #[derive(Default)]
-pub(super) struct EndWarnings(HashMap<PathBuf, SystemTime>);
+pub(super) struct ExpiryWarnings(HashMap<PathBuf, SystemTime>);
 
-impl EndWarnings {
+impl ExpiryWarnings {
     /// Of `ends`, each a file and the second since 1970 at which its certificate ends, those to warn of at `now`, with the
     /// time that is left to them.
-    pub(super) fn due<'e>(
+    pub(super) fn take_due<'e>(
         &mut self,
-        ends: impl Iterator<Item = &'e (PathBuf, u64)>,
+        expiries: impl Iterator<Item = &'e (PathBuf, u64)>,
         now: SystemTime,
     ) -> Vec<(&'e Path, Duration)> {
         let mut due = Vec::new();
-        for (path, not_after) in ends {
+        for (path, not_after) in expiries {
             let since_epoch = now.duration_since(UNIX_EPOCH).unwrap_or_default();
             let left = Duration::from_secs(*not_after).saturating_sub(since_epoch);
             let warned = self.0.get(path);
@@ -40,7 +40,7 @@ impl EndWarnings {
     }
 
     /// Forgets what it has warned of, since the certificates are others now.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear(&mut self) {
         self.0.clear();
     }
 }
@@ -58,9 +58,9 @@ mod tests {
             ("a".into(), (100 * DAY).as_secs()),
             ("b".into(), (500 * DAY).as_secs()),
         ];
-        let mut warnings = EndWarnings::default();
+        let mut warnings = ExpiryWarnings::default();
         let mut due = |time: Duration| -> Option<Duration> {
-            let due = warnings.due(ends.iter(), at(time));
+            let due = warnings.take_due(ends.iter(), at(time));
             assert!(due.iter().all(|(path, _)| *path == Path::new("a")));
             due.first().map(|(_, left)| *left)
         };
@@ -70,7 +70,7 @@ mod tests {
         assert_eq!(due(87 * DAY), None);
         assert_eq!(due(87 * DAY + second), Some(13 * DAY - second));
         assert_eq!(due(101 * DAY), Some(Duration::ZERO));
-        warnings.forget();
-        assert_eq!(warnings.due(ends.iter(), at(101 * DAY)).len(), 1);
+        warnings.clear();
+        assert_eq!(warnings.take_due(ends.iter(), at(101 * DAY)).len(), 1);
     }
 }

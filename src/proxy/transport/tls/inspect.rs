@@ -6,14 +6,14 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio_rustls::rustls::Error as RustlsError;
 use tokio_rustls::rustls::pki_types::UnixTime;
-use weir_config::{Config, Selector, TlsConfig, UpstreamConfig};
+use weir_config::{Config, RuleSelector, TlsConfig, UpstreamConfig};
 use weir_core::KeyPart;
 use weir_tls::{Certificate, Purpose};
 
 use super::certificate::{ServedCertificate, parse};
 use super::expiry::WARN_BEFORE;
 use super::pem::PemFile;
-use super::server::Terminator;
+use super::server::TlsTerminator;
 use super::{TlsError, client};
 use crate::upstream::UpstreamState;
 
@@ -33,24 +33,24 @@ pub struct FileFinding {
 /// Reads all files of TLS that `config` names, and judges them as a start at `now` would; blocks.
 #[must_use]
 pub fn inspect_files(config: &Config, now: SystemTime) -> Vec<FileFinding> {
-    let mut inspection = Inspection {
+    let mut inspection = Inspector {
         now: now.duration_since(UNIX_EPOCH).unwrap_or_default(),
         uses_client_names: uses_client_names(config),
         findings: Vec::new(),
     };
     for (index, listener) in config.listen.iter().enumerate() {
         if let Some(tls) = &listener.tls {
-            inspection.listener(&format!("listen[{index}].tls"), tls);
+            inspection.check_listener(&format!("listen[{index}].tls"), tls);
         }
     }
     for (index, upstream) in config.upstreams.iter().enumerate() {
-        inspection.upstream(&format!("upstreams[{index}].tls"), upstream);
+        inspection.check_upstream(&format!("upstreams[{index}].tls"), upstream);
     }
     for (index, consumer) in config.consumers.iter().enumerate() {
-        for (place, issuer) in consumer.issuers.iter().enumerate() {
+        for (position, issuer) in consumer.issuers.iter().enumerate() {
             if let Some(ca) = issuer.fetch.ca() {
-                inspection.authorities(
-                    format!("consumers[{index}].tokens[{place}].ca"),
+                inspection.check_ca(
+                    format!("consumers[{index}].tokens[{position}].ca"),
                     ca.to_owned(),
                     Purpose::Server,
                 );
@@ -70,44 +70,44 @@ fn uses_client_names(config: &Config) -> bool {
         || config.limits.rules.iter().any(|rule| {
             let mut selectors = rule.selectors();
             rule.count_by.key_parts().contains(&KeyPart::ClientCert)
-                || selectors.any(|selector| matches!(selector, Selector::ClientCert(_)))
+                || selectors.any(|selector| matches!(selector, RuleSelector::ClientCert(_)))
         })
 }
 
 /// A setting that names a file, or holds PEM.
-struct Named {
+struct FileSetting {
     key: String,
     path: PathBuf,
 }
 
-struct Inspection {
+struct Inspector {
     /// Since 1970.
     now: Duration,
     uses_client_names: bool,
     findings: Vec<FileFinding>,
 }
 
-impl Inspection {
-    fn listener(&mut self, section: &str, tls: &TlsConfig) {
+impl Inspector {
+    fn check_listener(&mut self, section: &str, tls: &TlsConfig) {
         let before = self.findings.len();
         for (index, pair) in tls.certificates.iter().enumerate() {
-            let named = |setting: &str, path: &Path| Named {
+            let named = |setting: &str, path: &Path| FileSetting {
                 key: format!("{section}.certificates[{index}].{setting}"),
                 path: path.to_owned(),
             };
-            self.pair(&named("cert", &pair.cert), &named("key", &pair.key));
+            self.check_pair(&named("cert", &pair.cert), &named("key", &pair.key));
         }
         if let Some(auth) = &tls.client_auth {
-            self.authorities(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
+            self.check_ca(format!("{section}.client_ca"), auth.ca.clone(), Purpose::Client);
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
         // Each file by itself is fine: do they go together?
-        if !faults && let Err(error) = Terminator::load(tls, section) {
-            self.fault(section.to_owned(), &error);
+        if !faults && let Err(error) = TlsTerminator::load(tls, section) {
+            self.error(section.to_owned(), &error);
         }
     }
 
-    fn upstream(&mut self, section: &str, upstream: &UpstreamConfig) {
+    fn check_upstream(&mut self, section: &str, upstream: &UpstreamConfig) {
         let before = self.findings.len();
         if !upstream.targets.iter().any(|target| target.tls) {
             return;
@@ -115,81 +115,81 @@ impl Inspection {
         let tls = &upstream.tls;
         let key = |setting: &str| format!("{section}.{setting}");
         match &tls.ca_file {
-            Some(file) => self.authorities(key("ca_file"), file.clone(), Purpose::Server),
+            Some(file) => self.check_ca(key("ca_file"), file.clone(), Purpose::Server),
             None if tls.insecure_accept_any_certificate => {}
             None => {
                 if let Err(error) = client::system_roots() {
-                    self.fault(section.to_owned(), &error);
+                    self.error(section.to_owned(), &error);
                 }
             }
         }
         if let (Some(certificate), Some(private)) = (&tls.certificate, &tls.key) {
-            let named = |setting, path: &PathBuf| Named {
+            let named = |setting, path: &PathBuf| FileSetting {
                 key: key(setting),
                 path: path.clone(),
             };
-            self.pair(&named("certificate", certificate), &named("key", private));
+            self.check_pair(&named("certificate", certificate), &named("key", private));
         }
         let faults = self.findings.iter().skip(before).any(|finding| finding.is_fault);
-        if !faults && let Err(error) = UpstreamState::new(upstream, 1).secure() {
-            self.fault(section.to_owned(), &error);
+        if !faults && let Err(error) = UpstreamState::new(upstream, 1).load_tls() {
+            self.error(section.to_owned(), &error);
         }
     }
 
     /// A certificate and its key: each by itself, then together.
-    fn pair(&mut self, cert: &Named, key: &Named) {
+    fn check_pair(&mut self, cert: &FileSetting, key: &FileSetting) {
         let cert_file = self.read(cert);
         let key_file = self.read(key);
-        let certificate = cert_file.as_ref().and_then(|file| self.certificate(cert, file));
+        let certificate = cert_file.as_ref().and_then(|file| self.check_certificate(cert, file));
         let private = key_file.as_ref().and_then(|file| {
             let private = file.private_key();
-            private.map_err(|error| self.fault(key.key.clone(), &error)).ok()
+            private.map_err(|error| self.error(key.key.clone(), &error)).ok()
         });
         if let (Some(cert_file), Some(key_file), Some(_), Some(_)) =
             (&cert_file, &key_file, &certificate, &private)
             && let Err(error) = ServedCertificate::new(cert_file, key_file, &[])
         {
-            self.fault(key.key.clone(), &error);
+            self.error(key.key.clone(), &error);
         }
     }
 
     /// The certificate that `file` begins with. One that has ended, or has not begun, starts all the same.
-    fn certificate(&mut self, named: &Named, file: &PemFile) -> Option<Certificate> {
+    fn check_certificate(&mut self, named: &FileSetting, file: &PemFile) -> Option<Certificate> {
         let chain = file.chain().and_then(|chain| {
             let first = chain.first().map(parse);
             let first = first.unwrap_or_else(|| Err("no certificate found".to_owned()));
-            first.map_err(|why| file.unusable(why))
+            first.map_err(|why| file.invalid(why))
         });
         let certificate = chain
-            .map_err(|error| self.fault(named.key.clone(), &error))
+            .map_err(|error| self.error(named.key.clone(), &error))
             .ok()?;
         let validity = certificate.tbs_certificate().validity();
         let begins = validity.not_before.to_unix_duration();
         let ends = validity.not_after.to_unix_duration();
-        let of = format!("the certificate in `{}`", file.path.display());
+        let subject = format!("the certificate in `{}`", file.path.display());
         if ends <= self.now {
-            let problem = format!("{of} expired on {}: clients reject it", validity.not_after);
+            let problem = format!("{subject} expired on {}: clients reject it", validity.not_after);
             self.warn(named, problem, "renew the certificate");
         } else if begins > self.now {
-            let problem = format!("{of} is not valid before {}", validity.not_before);
+            let problem = format!("{subject} is not valid before {}", validity.not_before);
             self.warn(
                 named,
                 problem,
                 "check the system clock, or wait until the certificate is valid",
             );
         } else if ends.saturating_sub(self.now) < WARN_BEFORE {
-            let problem = format!("{of} expires on {}", validity.not_after);
+            let problem = format!("{subject} expires on {}", validity.not_after);
             self.warn(named, problem, "renew the certificate");
         }
         Some(certificate)
     }
 
-    fn authorities(&mut self, key: String, path: PathBuf, purpose: Purpose) {
-        let named = Named { key, path };
+    fn check_ca(&mut self, key: String, path: PathBuf, purpose: Purpose) {
+        let named = FileSetting { key, path };
         let Some(file) = self.read(&named) else { return };
-        let certificates = match file.authorities() {
+        let certificates = match file.ca_certs() {
             Ok(certificates) => certificates,
-            Err(error) => return self.fault(named.key, &error),
+            Err(error) => return self.error(named.key, &error),
         };
         let path = file.path.display();
         // Public bundles have a few such CAs among many others.
@@ -235,12 +235,12 @@ impl Inspection {
         }
     }
 
-    fn read(&mut self, named: &Named) -> Option<PemFile> {
+    fn read(&mut self, named: &FileSetting) -> Option<PemFile> {
         let file = PemFile::open(&named.path, &named.key);
-        file.map_err(|error| self.fault(named.key.clone(), &error)).ok()
+        file.map_err(|error| self.error(named.key.clone(), &error)).ok()
     }
 
-    fn fault(&mut self, key: String, error: &TlsError) {
+    fn error(&mut self, key: String, error: &TlsError) {
         self.findings.push(FileFinding {
             key,
             is_fault: true,
@@ -249,7 +249,7 @@ impl Inspection {
         });
     }
 
-    fn warn(&mut self, named: &Named, problem: String, remedy: &'static str) {
+    fn warn(&mut self, named: &FileSetting, problem: String, remedy: &'static str) {
         self.findings.push(FileFinding {
             key: named.key.clone(),
             is_fault: false,

@@ -27,11 +27,11 @@ use std::path::PathBuf;
 use thiserror::Error;
 use tokio_rustls::rustls;
 
-pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, speaks_http2};
+pub(crate) use client::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, is_http2};
 pub(crate) use client_cert::ClientCertificate;
-pub(crate) use reload_status::Renewal;
-pub(crate) use server::{Accepted, Terminator};
-pub(crate) use watcher::{Certificates, POLL_INTERVAL, Watch};
+pub(crate) use reload_status::ReloadStatus;
+pub(crate) use server::{TlsConnection, TlsTerminator};
+pub(crate) use watcher::{TlsListeners, POLL_INTERVAL, TlsWatcher};
 pub(crate) use weir_tls::provider;
 
 pub use inspect::{FileFinding, inspect_files};

@@ -88,7 +88,7 @@ impl PemFile {
                 "the chain has {} certificates; the maximum is {CHAIN_MAX}",
                 chain.len()
             );
-            return Err(self.unusable(why));
+            return Err(self.invalid(why));
         }
         Ok(chain)
     }
@@ -96,24 +96,24 @@ impl PemFile {
     /// The first private key: PKCS #8, PKCS #1 or SEC 1.
     pub(super) fn private_key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         PrivateKeyDer::from_pem_slice(&without_byte_order_marks(&self.text)).map_err(|error| match error {
-            PemError::NoItemsFound => self.lacking("private key"),
-            source => self.no_pem(source),
+            PemError::NoItemsFound => self.missing("private key"),
+            source => self.parse_error(source),
         })
     }
 
     /// The certificates, each of which is usable as a trust anchor.
-    pub(super) fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    pub(super) fn ca_certs(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let (certificates, mut store) = (self.certificates()?, RootCertStore::empty());
         for certificate in &certificates {
             store
                 .add(certificate.clone())
-                .map_err(|error| self.unusable(error.to_string()))?;
+                .map_err(|error| self.invalid(error.to_string()))?;
         }
         Ok(certificates)
     }
 
     /// The certificates with the private key in `key`.
-    pub(super) fn certified(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
+    pub(super) fn certified_key(&self, key: &Self) -> Result<Arc<CertifiedKey>, TlsError> {
         weir_tls::certified_key(self.chain()?, key.private_key()?).map_err(|source| TlsError::Key {
             key: key.path.clone(),
             cert: self.path.clone(),
@@ -121,7 +121,7 @@ impl PemFile {
         })
     }
 
-    pub(super) fn unusable(&self, why: String) -> TlsError {
+    pub(super) fn invalid(&self, why: String) -> TlsError {
         TlsError::Certificate {
             path: self.path.clone(),
             why,
@@ -131,28 +131,28 @@ impl PemFile {
     fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let all: Result<Vec<_>, _> =
             CertificateDer::pem_slice_iter(&without_byte_order_marks(&self.text)).collect();
-        let all = all.map_err(|source| self.no_pem(source))?;
+        let all = all.map_err(|source| self.parse_error(source))?;
         if all.is_empty() {
-            return Err(self.lacking("certificate"));
+            return Err(self.missing("certificate"));
         }
         Ok(all)
     }
 
-    fn lacking(&self, what: &'static str) -> TlsError {
+    fn missing(&self, item: &'static str) -> TlsError {
         TlsError::Lacking {
             path: self.path.clone(),
-            what,
+            what: item,
         }
     }
 
-    fn no_pem(&self, source: PemError) -> TlsError {
+    fn parse_error(&self, source: PemError) -> TlsError {
         match source {
-            PemError::MissingSectionEnd { end_marker } => self.unusable(match label(&end_marker) {
+            PemError::MissingSectionEnd { end_marker } => self.invalid(match label(&end_marker) {
                 Some(label) => format!("missing `-----END {label}-----`"),
                 None => "missing `-----END` line".to_owned(),
             }),
             PemError::IllegalSectionStart { .. } => {
-                self.unusable("the `-----BEGIN` line does not end with `-----`".to_owned())
+                self.invalid("the `-----BEGIN` line does not end with `-----`".to_owned())
             }
             source => TlsError::Pem {
                 path: self.path.clone(),

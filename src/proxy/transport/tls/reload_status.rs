@@ -7,70 +7,70 @@ use super::TlsError;
 use crate::telemetry::metrics::{ProxyMetrics, ReloadOutcome};
 
 /// How the files of one listener or upstream stand.
-pub(crate) struct Renewal {
+pub(crate) struct ReloadStatus {
     metrics: Arc<ProxyMetrics>,
     /// The upstream, if they are one's.
     upstream: Option<String>,
     /// Why they could not be used at the last look.
-    fault: Option<Fault>,
+    failure: Option<ReloadFailure>,
 }
 
 /// A fault that lasts, counted until it is dropped.
-struct Fault {
-    why: String,
+struct ReloadFailure {
+    reason: String,
     metrics: Arc<ProxyMetrics>,
 }
 
-impl Renewal {
+impl ReloadStatus {
     /// Of files that are in force.
     pub(crate) fn new(metrics: &Arc<ProxyMetrics>, upstream: Option<String>) -> Self {
         Self {
             metrics: Arc::clone(metrics),
             upstream,
-            fault: None,
+            failure: None,
         }
     }
 
     /// Takes note of a look at the files: whether they had changed, or why they cannot be used.
-    pub(crate) fn note(&mut self, looked: Result<bool, TlsError>) {
+    pub(crate) fn record(&mut self, result: Result<bool, TlsError>) {
         let upstream = self.upstream.as_deref();
-        let why = match looked {
+        let reason = match result {
             Ok(has_changed) => {
-                self.fault = None;
+                self.failure = None;
                 if has_changed {
                     weir_telemetry::log::info!(upstream, "certificates reloaded");
-                    self.metrics.reloaded(ReloadOutcome::Changed);
+                    self.metrics.record_reload(ReloadOutcome::Changed);
                 }
                 return;
             }
             Err(error) => error.to_string(),
         };
-        if self.fault.as_ref().is_some_and(|fault| fault.why == why) {
+        if self.failure.as_ref().is_some_and(|fault| fault.reason == reason) {
             return;
         }
         weir_telemetry::log::warn!(
             upstream,
-            error = why,
+            error = reason,
             "certificate reload failed; keeping the previous certificates"
         );
-        self.fault = Some(Fault::new(why, &self.metrics));
-        self.metrics.reloaded(ReloadOutcome::Refused);
+        self.failure = Some(ReloadFailure::new(reason, &self.metrics));
+        self.metrics.record_reload(ReloadOutcome::Refused);
     }
 }
 
-impl Fault {
-    fn new(why: String, metrics: &Arc<ProxyMetrics>) -> Self {
-        metrics.refused_certificates().fetch_add(1, Relaxed);
+impl ReloadFailure {
+    fn new(reason: String, metrics: &Arc<ProxyMetrics>) -> Self {
+        metrics.certificate_errors().fetch_add(1, Relaxed);
         Self {
-            why,
+            reason,
             metrics: Arc::clone(metrics),
         }
     }
 }
 
-impl Drop for Fault {
+impl Drop for ReloadFailure {
     fn drop(&mut self) {
-        self.metrics.refused_certificates().fetch_sub(1, Relaxed);
+        self.metrics.certificate_errors().fetch_sub(1, Relaxed);
     }
 }
 
@@ -79,26 +79,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_counted_once_and_in_sight_until_it_is_mended_or_nobody_needs_the_files() {
+    fn a_failure_is_counted_once_and_reported_until_it_is_fixed_or_the_files_are_unused() {
         let metrics = Arc::new(ProxyMetrics::new(1));
-        let mut listener = Renewal::new(&metrics, None);
-        let mut upstream = Renewal::new(&metrics, Some("up".to_owned()));
-        let fault = |why: &str| Err(TlsError::Setup(why.to_owned()));
+        let mut listener = ReloadStatus::new(&metrics, None);
+        let mut upstream = ReloadStatus::new(&metrics, Some("up".to_owned()));
+        let fault = |reason: &str| Err(TlsError::Setup(reason.to_owned()));
         let seen = || {
             let reading = metrics.snapshot();
             (reading.certificates_refused, reading.certificate_reloads)
         };
-        listener.note(fault("no key"));
-        listener.note(fault("no key"));
-        upstream.note(fault("no key"));
+        listener.record(fault("no key"));
+        listener.record(fault("no key"));
+        upstream.record(fault("no key"));
         assert_eq!(seen(), (2, [0, 2]));
-        listener.note(fault("another"));
+        listener.record(fault("another"));
         assert_eq!(seen(), (2, [0, 3]));
         // The former file is back.
-        listener.note(Ok(false));
+        listener.record(Ok(false));
         assert_eq!(seen(), (1, [0, 3]));
         drop(upstream);
-        listener.note(Ok(true));
+        listener.record(Ok(true));
         assert_eq!(seen(), (0, [1, 3]));
     }
 }

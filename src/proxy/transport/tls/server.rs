@@ -15,7 +15,7 @@ use tokio_rustls::server::{StartHandshake, TlsStream};
 use weir_config::{ClientAuth, PemSource, TlsConfig, TlsVersion};
 use weir_tls::{ClientVerifier, explain};
 
-use super::certificate::{CertificatesByName, ServedCertificate};
+use super::certificate::{SniResolver, ServedCertificate};
 use super::client_cert::{ClientCertificate, client_name, header_value};
 use super::pem::{PemFile, digest};
 use super::{ALPN_HTTP2, ALPN_HTTP11, TlsError, provider};
@@ -25,15 +25,15 @@ const TLS13_ONLY: &[&SupportedProtocolVersion] = &[&TLS13];
 const TLS12_AND_13: &[&SupportedProtocolVersion] = &[&TLS13, &TLS12];
 
 /// Ends TLS for one listener, on all workers. Connections keep what they began with while it changes.
-pub(crate) struct Terminator {
+pub(crate) struct TlsTerminator {
     section: TlsConfig,
     /// Where the section stands, such as `listen[0].tls`.
     key: String,
-    loaded: ArcSwap<Loaded>,
+    loaded: ArcSwap<LoadedTls>,
 }
 
 /// A client that has finished its handshake.
-pub(crate) struct Accepted {
+pub(crate) struct TlsConnection {
     /// What it sends and receives.
     pub(crate) stream: TlsStream<Socket>,
     /// Empty if it has sent none.
@@ -41,21 +41,21 @@ pub(crate) struct Accepted {
 }
 
 /// What the files of a listener hold, ready to be put in force.
-struct Loaded {
+struct LoadedTls {
     config: Arc<ServerConfig>,
     /// The certificates, each by its name for operators, and when they end.
-    ends: Vec<(PathBuf, u64)>,
+    expiries: Vec<(PathBuf, u64)>,
     /// Tells whether a file has changed.
     digest: [u8; 32],
 }
 
-impl Terminator {
+impl TlsTerminator {
     /// Reads what `section` names, which stands at `key`; blocks.
     ///
     /// # Errors
     /// A file cannot be read or used.
     pub(super) fn load(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
-        let loaded = Files::read(section, key)?.load(section)?;
+        let loaded = PemFiles::read(section, key)?.load(section)?;
         Ok(Self {
             section: section.clone(),
             key: key.to_owned(),
@@ -64,13 +64,13 @@ impl Terminator {
     }
 
     /// Whether it does what `section` asks for.
-    pub(super) fn serves(&self, section: &TlsConfig) -> bool {
+    pub(super) fn matches(&self, section: &TlsConfig) -> bool {
         self.section == *section
     }
 
     /// The certificates, each by its name for operators, and the second since 1970 (UTC) at which it ends.
-    pub(super) fn ends(&self) -> Vec<(PathBuf, u64)> {
-        self.loaded.load().ends.clone()
+    pub(super) fn expiries(&self) -> Vec<(PathBuf, u64)> {
+        self.loaded.load().expiries.clone()
     }
 
     /// Takes up changed files, and returns whether there were any; blocks.
@@ -78,10 +78,10 @@ impl Terminator {
     /// # Errors
     /// A file cannot be read or used. What is in force stays.
     pub(super) fn reload(&self) -> Result<bool, TlsError> {
-        if !sources(&self.section).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
+        if !pem_paths(&self.section).any(|path| matches!(PemSource::from(path), PemSource::File(_))) {
             return Ok(false);
         }
-        let files = Files::read(&self.section, &self.key)?;
+        let files = PemFiles::read(&self.section, &self.key)?;
         if files.digest() == self.loaded.load().digest {
             return Ok(false);
         }
@@ -97,7 +97,7 @@ impl Terminator {
         &self,
         stream: Socket,
         hello: Option<server::Accepted>,
-    ) -> io::Result<Accepted> {
+    ) -> io::Result<TlsConnection> {
         let config = Arc::clone(&self.loaded.load().config);
         let stream = match hello {
             Some(hello) => {
@@ -114,12 +114,12 @@ impl Terminator {
             header: leaf.filter(|_| forwards).map(header_value),
             name: leaf.and_then(client_name),
         };
-        Ok(Accepted { stream, certificate })
+        Ok(TlsConnection { stream, certificate })
     }
 }
 
 /// Where all is that `section` needs.
-fn sources(section: &TlsConfig) -> impl Iterator<Item = &Path> {
+fn pem_paths(section: &TlsConfig) -> impl Iterator<Item = &Path> {
     let pairs = section
         .certificates
         .iter()
@@ -129,13 +129,13 @@ fn sources(section: &TlsConfig) -> impl Iterator<Item = &Path> {
 }
 
 /// The files of a listener as they are now.
-struct Files {
+struct PemFiles {
     /// Each certificate with its key.
     pairs: Vec<(PemFile, PemFile)>,
     client_ca: Option<PemFile>,
 }
 
-impl Files {
+impl PemFiles {
     fn read(section: &TlsConfig, key: &str) -> Result<Self, TlsError> {
         let pairs = section.certificates.iter().enumerate().map(|(index, pair)| {
             let open =
@@ -156,23 +156,23 @@ impl Files {
         digest(pairs.chain(&self.client_ca))
     }
 
-    fn load(&self, section: &TlsConfig) -> Result<Loaded, TlsError> {
+    fn load(&self, section: &TlsConfig) -> Result<LoadedTls, TlsError> {
         let pairs = self.pairs.iter().zip(&section.certificates);
         let served = pairs.map(|((cert, key), config)| {
             let served = ServedCertificate::new(cert, key, &config.hosts)?;
             let name = match PemSource::from(&*config.cert) {
                 PemSource::File(path) => path.to_owned(),
                 // Its place in the configuration changes with the listeners before it.
-                PemSource::Text(_) => format!("PEM for {}", served.whose()).into(),
+                PemSource::Text(_) => format!("PEM for {}", served.display_name()).into(),
             };
             Ok((name, served))
         });
         let (names, served): (Vec<_>, Vec<_>) =
             served.collect::<Result<Vec<_>, TlsError>>()?.into_iter().unzip();
-        let ends = served.iter().map(|one| one.not_after);
-        Ok(Loaded {
+        let expiries = served.iter().map(|one| one.not_after);
+        Ok(LoadedTls {
             config: self.server_config(section, &served)?,
-            ends: names.into_iter().zip(ends).collect(),
+            expiries: names.into_iter().zip(expiries).collect(),
             digest: self.digest(),
         })
     }
@@ -194,7 +194,7 @@ impl Files {
             Some(verifier) => builder.with_client_cert_verifier(verifier),
             None => builder.with_no_client_auth(),
         };
-        let certificates = CertificatesByName::new(served);
+        let certificates = SniResolver::new(served);
         let certificates = certificates.ok_or_else(|| setup(&"no certificate configured"))?;
         let mut config = builder.with_cert_resolver(Arc::new(certificates));
         config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP11.to_vec()];
@@ -214,7 +214,7 @@ impl Files {
             return Ok(None);
         };
         let verifier =
-            ClientVerifier::new(&file.authorities()?).map_err(|error| file.unusable(explain(&error)))?;
+            ClientVerifier::new(&file.ca_certs()?).map_err(|error| file.invalid(explain(&error)))?;
         Ok(Some(Arc::new(match auth.mode {
             ClientAuth::Required => verifier,
             ClientAuth::Optional => verifier.optional(),

@@ -11,108 +11,108 @@ use std::time::{Duration, SystemTime};
 use weir_config::ListenerConfig;
 
 use super::TlsError;
-use super::expiry::EndWarnings;
-use super::reload_status::Renewal;
-use super::server::Terminator;
-use crate::telemetry::metrics::{CertificateReading, ProxyMetrics};
+use super::expiry::ExpiryWarnings;
+use super::reload_status::ReloadStatus;
+use super::server::TlsTerminator;
+use crate::telemetry::metrics::{CertificateInfo, ProxyMetrics};
 
 /// How often the files are read: their content is compared, so a swapped symlink of a mounted secret is seen, and
 /// no resolution of timestamps matters.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The TLS of all listeners, with the thread that follows its files. Dropping it ends the thread.
-pub(crate) struct Watch {
-    listeners: Certificates,
-    warnings: Arc<Mutex<EndWarnings>>,
+pub(crate) struct TlsWatcher {
+    listeners: TlsListeners,
+    warnings: Arc<Mutex<ExpiryWarnings>>,
     _stop: Option<Sender<()>>,
 }
 
 /// The TLS of each listener, in their order.
-pub(crate) struct Certificates(Vec<Option<Arc<Followed>>>);
+pub(crate) struct TlsListeners(Vec<Option<Arc<WatchedListener>>>);
 
-impl Certificates {
+impl TlsListeners {
     /// Loads what `listeners` need; blocks. What `former` has already goes on as it is.
     ///
     /// # Errors
     /// A file cannot be read or used.
     pub(crate) fn load(
         listeners: &[ListenerConfig],
-        former: Option<&Watch>,
+        previous: Option<&TlsWatcher>,
         metrics: &Arc<ProxyMetrics>,
     ) -> Result<Self, TlsError> {
-        let known = || former.iter().flat_map(|former| former.listeners.followed());
+        let known = || previous.iter().flat_map(|previous| previous.listeners.iter());
         let load = |(index, listener): (usize, &ListenerConfig)| {
             let Some(section) = &listener.tls else {
                 return Ok(None);
             };
-            if let Some(known) = known().find(|known| known.terminator.serves(section)) {
+            if let Some(known) = known().find(|known| known.terminator.matches(section)) {
                 return Ok(Some(Arc::clone(known)));
             }
-            let terminator = Terminator::load(section, &format!("listen[{index}].tls"))?;
-            Ok(Some(Arc::new(Followed {
+            let terminator = TlsTerminator::load(section, &format!("listen[{index}].tls"))?;
+            Ok(Some(Arc::new(WatchedListener {
                 terminator: terminator.into(),
-                renewal: Renewal::new(metrics, None).into(),
+                status: ReloadStatus::new(metrics, None).into(),
             })))
         };
         let listeners = listeners.iter().enumerate().map(load);
         listeners.collect::<Result<_, _>>().map(Self)
     }
 
-    fn followed(&self) -> impl Iterator<Item = &Arc<Followed>> {
+    fn iter(&self) -> impl Iterator<Item = &Arc<WatchedListener>> {
         self.0.iter().flatten()
     }
 }
 
-impl Watch {
+impl TlsWatcher {
     /// Follows the files of `listeners`, after those of `former`.
     ///
     /// # Errors
     /// There is no thread for it.
     pub(crate) fn start(
-        listeners: Certificates,
-        former: Option<&Self>,
+        listeners: TlsListeners,
+        previous: Option<&Self>,
         metrics: &Arc<ProxyMetrics>,
     ) -> io::Result<Self> {
-        let warnings = former.map_or_else(Arc::default, |former| Arc::clone(&former.warnings));
-        let follower = Follower {
-            followed: listeners.followed().cloned().collect(),
+        let warnings = previous.map_or_else(Arc::default, |previous| Arc::clone(&previous.warnings));
+        let poller = FilePoller {
+            listeners: listeners.iter().cloned().collect(),
             metrics: Arc::clone(metrics),
             warnings: Arc::clone(&warnings),
         };
-        follower.publish();
-        follower.warn_of_ends(SystemTime::now());
+        poller.publish();
+        poller.warn_expiring(SystemTime::now());
         Ok(Self {
             listeners,
             warnings,
-            _stop: follower.spawn()?,
+            _stop: poller.spawn()?,
         })
     }
 
     /// What ends the TLS of each listener, in their order.
-    pub(crate) fn terminators(&self) -> impl Iterator<Item = Option<&Arc<Terminator>>> {
-        let Certificates(listeners) = &self.listeners;
+    pub(crate) fn terminators(&self) -> impl Iterator<Item = Option<&Arc<TlsTerminator>>> {
+        let TlsListeners(listeners) = &self.listeners;
         let listeners = listeners.iter();
         listeners.map(|followed| followed.as_ref().map(|followed| &followed.terminator))
     }
 }
 
 /// One listener's files.
-struct Followed {
-    terminator: Arc<Terminator>,
-    renewal: Mutex<Renewal>,
+struct WatchedListener {
+    terminator: Arc<TlsTerminator>,
+    status: Mutex<ReloadStatus>,
 }
 
-struct Follower {
-    followed: Vec<Arc<Followed>>,
+struct FilePoller {
+    listeners: Vec<Arc<WatchedListener>>,
     metrics: Arc<ProxyMetrics>,
     /// Outlast a change of the listeners.
-    warnings: Arc<Mutex<EndWarnings>>,
+    warnings: Arc<Mutex<ExpiryWarnings>>,
 }
 
-impl Follower {
+impl FilePoller {
     /// The thread ends with the sender; there is none where there is nothing to follow.
     fn spawn(self) -> io::Result<Option<Sender<()>>> {
-        if self.followed.is_empty() {
+        if self.listeners.is_empty() {
             return Ok(None);
         }
         let (stop, stopped) = channel();
@@ -126,48 +126,48 @@ impl Follower {
     fn run(self, stopped: &Receiver<()>) {
         while stopped.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let mut changed = false;
-            for followed in &self.followed {
-                changed |= followed.reload();
+            for listener in &self.listeners {
+                changed |= listener.reload();
             }
             if changed {
-                self.warnings().forget();
+                self.warnings().clear();
                 self.publish();
             }
-            self.warn_of_ends(SystemTime::now());
+            self.warn_expiring(SystemTime::now());
         }
     }
 
     fn publish(&self) {
-        let ends = self.ends().into_iter();
-        let mut readings: Vec<_> = ends
-            .map(|(path, not_after)| CertificateReading {
+        let expiries = self.expiries().into_iter();
+        let mut certificates: Vec<_> = expiries
+            .map(|(path, not_after)| CertificateInfo {
                 file: path.display().to_string(),
                 not_after,
             })
             .collect();
         // Listeners may share a file.
-        readings.sort();
-        readings.dedup_by(|a, b| a.file == b.file);
-        self.metrics.set_certificates(readings);
+        certificates.sort();
+        certificates.dedup_by(|a, b| a.file == b.file);
+        self.metrics.set_certificates(certificates);
     }
 
-    fn ends(&self) -> Vec<(PathBuf, u64)> {
-        let followed = self.followed.iter();
-        followed.flat_map(|followed| followed.terminator.ends()).collect()
+    fn expiries(&self) -> Vec<(PathBuf, u64)> {
+        let followed = self.listeners.iter();
+        followed.flat_map(|followed| followed.terminator.expiries()).collect()
     }
 
-    fn warn_of_ends(&self, now: SystemTime) {
-        for (path, left) in self.warnings().due(self.ends().iter(), now) {
-            warn_of_end(path, left);
+    fn warn_expiring(&self, now: SystemTime) {
+        for (path, left) in self.warnings().take_due(self.expiries().iter(), now) {
+            log_expiry(path, left);
         }
     }
 
-    fn warnings(&self) -> MutexGuard<'_, EndWarnings> {
+    fn warnings(&self) -> MutexGuard<'_, ExpiryWarnings> {
         self.warnings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn warn_of_end(path: &Path, left: Duration) {
+fn log_expiry(path: &Path, left: Duration) {
     let file = path.display();
     if left.is_zero() {
         weir_telemetry::log::error!(%file, "certificate expired; clients reject it");
@@ -177,13 +177,13 @@ fn warn_of_end(path: &Path, left: Duration) {
     }
 }
 
-impl Followed {
+impl WatchedListener {
     /// Takes up changed files; whether there were any. What cannot be used changes nothing.
     fn reload(&self) -> bool {
-        let looked = self.terminator.reload();
-        let has_changed = matches!(looked, Ok(true));
-        let renewal = self.renewal.lock();
-        renewal.unwrap_or_else(PoisonError::into_inner).note(looked);
+        let result = self.terminator.reload();
+        let has_changed = matches!(result, Ok(true));
+        let status = self.status.lock();
+        status.unwrap_or_else(PoisonError::into_inner).record(result);
         has_changed
     }
 }

@@ -3,27 +3,27 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use super::pending_queue::Queue;
+use super::pending_queue::PendingQueue;
 
 /// One connection, counted for as long as it is open.
-pub(crate) struct Open {
+pub(crate) struct CountGuard {
     count: Rc<Cell<usize>>,
     /// The requests that wait for a connection.
-    pub(super) queue: Rc<Queue>,
+    pub(super) queue: Rc<PendingQueue>,
 }
 
-impl Open {
+impl CountGuard {
     /// Adds a connection to `count`.
-    pub(crate) fn new(count: &Rc<Cell<usize>>, queue: &Rc<Queue>) -> Self {
+    pub(crate) fn new(count: &Rc<Cell<usize>>, queue: &Rc<PendingQueue>) -> Self {
         count.set(count.get() + 1);
         let (count, queue) = (Rc::clone(count), Rc::clone(queue));
         Self { count, queue }
     }
 }
 
-impl Drop for Open {
+impl Drop for CountGuard {
     fn drop(&mut self) {
         self.count.set(self.count.get() - 1);
-        self.queue.room_for_one();
+        self.queue.wake_one();
     }
 }

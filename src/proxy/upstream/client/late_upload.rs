@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
-use crate::protocol::body::Progress;
+use crate::protocol::body::BodyProgress;
 
 /// How long a server that has rejected a request may leave its body unread. Many never read it, and a client that reads
 /// only after sending is blocked until Weir discards the rest.
@@ -16,7 +16,7 @@ const REJECTED_STALL_MAX: Duration = Duration::from_secs(2);
 
 /// The limits of such an upload.
 pub(crate) struct LateUpload {
-    pub(crate) progress: Rc<Progress>,
+    pub(crate) progress: Rc<BodyProgress>,
     pub(crate) is_rejected: bool,
     pub(crate) idle_timeout: Duration,
     pub(crate) deadline: Option<Instant>,
@@ -64,8 +64,8 @@ mod tests {
     use super::*;
 
     /// Seconds until an upload is given up that moves for 100 s and then stalls.
-    async fn given_up_after(is_rejected: bool, waits_for_client: bool) -> u64 {
-        let (progress, started) = (Rc::<Progress>::default(), tokio::time::Instant::now());
+    async fn seconds_until_abort(is_rejected: bool, waits_for_client: bool) -> u64 {
+        let (progress, started) = (Rc::<BodyProgress>::default(), tokio::time::Instant::now());
         let upload = LateUpload {
             progress: Rc::clone(&progress),
             is_rejected,
@@ -74,9 +74,9 @@ mod tests {
         };
         let moving = async {
             for _ in 0..100 {
-                progress.note(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("x"))))));
+                progress.record(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("x"))))));
                 if waits_for_client {
-                    progress.note(&Poll::Pending);
+                    progress.record(&Poll::Pending);
                 }
                 sleep(Duration::from_secs(1)).await;
             }
@@ -88,8 +88,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_stall_may_last_for_the_idle_timeout_unless_the_server_ignores_a_rejected_body() {
-        assert_eq!(given_up_after(false, false).await, 160);
-        assert_eq!(given_up_after(true, true).await, 160);
-        assert_eq!(given_up_after(true, false).await, 102);
+        assert_eq!(seconds_until_abort(false, false).await, 160);
+        assert_eq!(seconds_until_abort(true, true).await, 160);
+        assert_eq!(seconds_until_abort(true, false).await, 102);
     }
 }

@@ -10,21 +10,21 @@ use http::Response;
 use hyper::body::{Body, Frame, SizeHint};
 
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::writer::Lines;
+use crate::protocol::headers::writer::HeaderLines;
 use crate::protocol::http1::Limits;
-use crate::protocol::http2::{Inflow, Reply};
+use crate::protocol::http2::{RecvBody, Responder};
 use crate::upstream::client::http1;
-use crate::upstream::error::Fault;
+use crate::upstream::error::TransportError;
 
 /// The body of an upstream's response, by the HTTP that it comes over.
-pub(crate) enum Content {
-    Http1(http1::Content),
-    Http2(Inflow),
+pub(crate) enum UpstreamBody {
+    Http1(http1::Http1Body),
+    Http2(RecvBody),
 }
 
-impl Content {
-    /// The fields of its head that are not in the map, where [`Manner::takes_lines`].
-    pub(crate) fn take_lines(&mut self) -> Option<Lines> {
+impl UpstreamBody {
+    /// The fields of its head that are not in the map, where [`SendOptions::allows_raw_lines`].
+    pub(crate) fn take_lines(&mut self) -> Option<HeaderLines> {
         match self {
             Self::Http1(content) => content.lines.take(),
             Self::Http2(_) => None,
@@ -34,32 +34,32 @@ impl Content {
 
 /// What goes with each sending of a request, beside its head and its body.
 #[derive(Default)]
-pub(crate) struct Manner {
+pub(crate) struct SendOptions {
     /// More fields; only for an upstream that speaks nothing but HTTP/1.
-    pub(crate) lines: Lines,
+    pub(crate) lines: HeaderLines,
     /// Fields of the response that nobody looks at may stay out of its map.
-    pub(crate) takes_lines: bool,
+    pub(crate) allows_raw_lines: bool,
     /// Where to tell what the server says before its response, if the client can hear it.
-    pub(crate) hints: Option<Arc<Reply>>,
+    pub(crate) hints: Option<Arc<Responder>>,
     /// The request body is not kept for retries.
-    pub(crate) is_memory_short: bool,
+    pub(crate) is_memory_low: bool,
 }
 
 /// What a connection makes of a request.
-pub(crate) type Sent = Result<Response<Content>, Unanswered>;
+pub(crate) type SendResult = Result<Response<UpstreamBody>, SendError>;
 
 /// A request that has no response.
-pub(crate) enum Unanswered {
+pub(crate) enum SendError {
     /// Not a byte of it was written.
     Unsent(RequestBody),
-    Failed(Fault),
+    Failed(TransportError),
 }
 
-impl Body for Content {
+impl Body for UpstreamBody {
     type Data = Bytes;
-    type Error = Fault;
+    type Error = TransportError;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, TransportError>>> {
         match self.get_mut() {
             Self::Http1(content) => Pin::new(content).poll_frame(cx),
             Self::Http2(inflow) => poll_body(inflow, cx),
@@ -83,12 +83,12 @@ impl Body for Content {
 
 /// Returns the next frame of a response body.
 pub(crate) fn poll_body(
-    body: &mut Inflow,
+    body: &mut RecvBody,
     cx: &mut Context<'_>,
-) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
+) -> Poll<Option<Result<Frame<Bytes>, TransportError>>> {
     body.poll_frame(cx).map_err(|error| match error.reason() {
         // Passing this reason on would tell the client that the truncated response is complete (RFC 9113 §8.1).
-        Some(Reason::NO_ERROR) => Fault::Ended,
+        Some(Reason::NO_ERROR) => TransportError::Closed,
         _ => error.into(),
     })
 }

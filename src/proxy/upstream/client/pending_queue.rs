@@ -6,18 +6,18 @@ use std::rc::Rc;
 use tokio::sync::Notify;
 
 /// One worker's queue before one upstream.
-pub(crate) struct Queue {
+pub(crate) struct PendingQueue {
     waiting: Cell<u32>,
     waiting_max: u32,
-    room: Notify,
+    capacity: Notify,
 }
 
-impl Queue {
+impl PendingQueue {
     pub(crate) fn new(waiting_max: u32) -> Rc<Self> {
         Rc::new(Self {
             waiting: Cell::new(0),
             waiting_max,
-            room: Notify::new(),
+            capacity: Notify::new(),
         })
     }
 
@@ -27,38 +27,38 @@ impl Queue {
     }
 
     /// Joins the queue; `None` when it is full. Whoever drops the answer leaves.
-    pub(crate) fn enter(self: &Rc<Self>) -> Option<Turn> {
+    pub(crate) fn enter(self: &Rc<Self>) -> Option<QueueEntry> {
         if self.waiting.get() >= self.waiting_max {
             return None;
         }
         self.waiting.set(self.waiting.get() + 1);
-        Some(Turn(Rc::clone(self)))
+        Some(QueueEntry(Rc::clone(self)))
     }
 
     /// There is room for one more request: wakes the first.
-    pub(crate) fn room_for_one(&self) {
+    pub(crate) fn wake_one(&self) {
         if !self.is_empty() {
-            self.room.notify_one();
+            self.capacity.notify_one();
         }
     }
 
     /// There may be room for many: wakes all.
-    pub(crate) fn room_for_many(&self) {
-        self.room.notify_waiters();
+    pub(crate) fn wake_all(&self) {
+        self.capacity.notify_waiters();
     }
 }
 
 /// A place in the queue.
-pub(crate) struct Turn(Rc<Queue>);
+pub(crate) struct QueueEntry(Rc<PendingQueue>);
 
-impl Turn {
+impl QueueEntry {
     /// Ends when there may be room.
-    pub(crate) async fn room(&self) {
-        self.0.room.notified().await;
+    pub(crate) async fn notified(&self) {
+        self.0.capacity.notified().await;
     }
 }
 
-impl Drop for Turn {
+impl Drop for QueueEntry {
     fn drop(&mut self) {
         self.0.waiting.set(self.0.waiting.get() - 1);
     }

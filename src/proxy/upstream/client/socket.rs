@@ -16,7 +16,7 @@ use crate::transport::stream::Stream;
 use crate::transport::write_through::write_through;
 
 /// A connection below HTTP and TLS.
-pub(crate) struct Wire {
+pub(crate) struct UpstreamSocket {
     pub(crate) socket: Socket,
     /// The bytes written since the last request began.
     request_bytes: u64,
@@ -26,7 +26,7 @@ pub(crate) struct Wire {
     is_tcp: bool,
 }
 
-impl Wire {
+impl UpstreamSocket {
     pub(crate) fn new(socket: Socket, is_tcp: bool) -> Self {
         Self {
             socket,
@@ -43,12 +43,12 @@ impl Wire {
     /// Whether the server has acknowledged no byte of the last request. That is conclusive only after a FIN or a response:
     /// acknowledgments are delayed, and the kernel ignores the one in a reset.
     pub(crate) fn is_undelivered(&self) -> bool {
-        let untaken = if self.is_tcp {
-            self.socket.untaken()
+        let unacked = if self.is_tcp {
+            self.socket.unacked_bytes()
         } else {
             Some(0)
         };
-        !self.is_aborted && untaken.is_some_and(|untaken| untaken >= self.request_bytes)
+        !self.is_aborted && unacked.is_some_and(|unacked| unacked >= self.request_bytes)
     }
 
     fn wrote(&mut self, polled: &Poll<io::Result<usize>>) {
@@ -61,7 +61,7 @@ impl Wire {
     }
 }
 
-impl AsyncRead for Wire {
+impl AsyncRead for UpstreamSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -71,13 +71,13 @@ impl AsyncRead for Wire {
     }
 }
 
-write_through!(impl[] for Wire, to socket, telling wrote);
+write_through!(impl[] for UpstreamSocket, to socket, telling wrote);
 
 /// A connection to an endpoint, ready for HTTP.
-pub(crate) type UpstreamStream = Stream<TlsStream<Wire>, Wire>;
+pub(crate) type UpstreamStream = Stream<TlsStream<UpstreamSocket>, UpstreamSocket>;
 
 impl UpstreamStream {
-    pub(crate) fn wire(&mut self) -> &mut Wire {
+    pub(crate) fn socket_mut(&mut self) -> &mut UpstreamSocket {
         match self {
             Self::Plain(wire) => wire,
             Self::Tls(stream) => stream.get_mut().0,
@@ -92,11 +92,11 @@ mod tests {
 
     use super::*;
 
-    async fn connected() -> (Wire, TcpStream) {
+    async fn connected() -> (UpstreamSocket, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         (
-            Wire::new(Socket(client), true),
+            UpstreamSocket::new(Socket(client), true),
             listener.accept().await.unwrap().0,
         )
     }

@@ -9,29 +9,29 @@ use std::time::{Duration, Instant};
 /// Fewer failures in a row are a server that restarts.
 const FAILURES_MIN: u64 = 3;
 /// So long after the last of them, nobody knows how the upstream is.
-const KNOWN_FOR: Duration = Duration::from_secs(60);
+const REPORT_TTL: Duration = Duration::from_secs(60);
 
 /// Failures in a row, of all workers.
 #[derive(Default)]
-pub(crate) struct Streak {
+pub(crate) struct FailureStreak {
     failures: AtomicU64,
     /// When the last one was, and why an early one: the reason stays the same while they last.
-    told: Mutex<Option<(Instant, String)>>,
+    last_failure: Mutex<Option<(Instant, String)>>,
 }
 
-impl Streak {
+impl FailureStreak {
     /// As a rule this writes nothing, so that workers share the line of the cache.
-    pub(crate) fn answered(&self) {
+    pub(crate) fn record_success(&self) {
         if self.failures.load(Relaxed) > 0 {
             self.failures.store(0, Relaxed);
         }
     }
 
-    pub(crate) fn failed(&self, why: &impl Display, now: Instant) {
+    pub(crate) fn record_failure(&self, reason: &impl Display, now: Instant) {
         let failures = self.failures.fetch_add(1, Relaxed) + 1;
-        match &mut *self.told.lock().unwrap_or_else(PoisonError::into_inner) {
+        match &mut *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) {
             Some((last, _)) if failures > FAILURES_MIN => *last = now,
-            told => *told = Some((now, why.to_string())),
+            slot => *slot = Some((now, reason.to_string())),
         }
     }
 
@@ -40,8 +40,8 @@ impl Streak {
         if self.failures.load(Relaxed) < FAILURES_MIN {
             return None;
         }
-        let (last, why) = self.told.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
-        (now < last + KNOWN_FOR).then_some(why)
+        let (last, why) = self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        (now < last + REPORT_TTL).then_some(why)
     }
 }
 
@@ -52,14 +52,14 @@ mod tests {
     #[test]
     #[expect(clippy::disallowed_methods, reason = "any instant serves")]
     fn three_failures_in_a_row_are_told_until_an_answer_or_for_a_minute() {
-        let (streak, now) = (Streak::default(), Instant::now());
+        let (streak, now) = (FailureStreak::default(), Instant::now());
         for (why, told) in [("a", None), ("b", None), ("c", Some("c")), ("d", Some("c"))] {
-            streak.failed(&why, now);
+            streak.record_failure(&why, now);
             assert_eq!(streak.reason(now).as_deref(), told);
         }
-        assert_eq!(streak.reason(now + KNOWN_FOR), None);
-        streak.answered();
-        streak.failed(&"e", now);
+        assert_eq!(streak.reason(now + REPORT_TTL), None);
+        streak.record_success();
+        streak.record_failure(&"e", now);
         assert_eq!(streak.reason(now), None);
     }
 }

@@ -49,20 +49,20 @@ impl Endpoint {
     }
 
     /// Notes a request that did not fail.
-    pub(crate) fn succeeded(&self) {
+    pub(crate) fn record_success(&self) {
         // Read first: a line that only is read is shared between processors.
         if self.failures.load(Relaxed) != 0 {
-            self.forgive();
+            self.reset_failures();
         }
     }
 
     /// Forgets the requests that failed.
-    pub(crate) fn forgive(&self) {
+    pub(crate) fn reset_failures(&self) {
         self.failures.store(0, Relaxed);
     }
 
     /// Notes a request that failed; answers how many did in a row.
-    pub(crate) fn failed(&self) -> u32 {
+    pub(crate) fn record_failure(&self) -> u32 {
         self.failures.fetch_add(1, Relaxed).saturating_add(1)
     }
 }

@@ -16,21 +16,21 @@ use weir_config::{Balance, UpstreamConfig};
 use super::endpoint::Endpoint;
 use super::health::Health;
 use super::outlier_detection::{Ejection, may_eject};
-use super::snapshot::{Place, Snapshot, Standing};
+use super::snapshot::{EndpointState, EndpointSnapshot, EndpointStatus};
 use crate::upstream::discovery::address::Address;
-use crate::upstream::load_balancer::ring_hash::Ring;
+use crate::upstream::load_balancer::ring_hash::HashRing;
 
 /// Most addresses of one target that are used: as many pods as a large cluster gives one service.
 pub(crate) const ADDRESSES_MAX: usize = 5_000;
 
 /// Who keeps account of the endpoints of one upstream.
 #[derive(Debug)]
-pub(crate) struct Endpoints {
+pub(crate) struct EndpointSet {
     config: Arc<UpstreamConfig>,
     members: Vec<Member>,
     /// Of each target, whether its addresses are known, or known not to be.
     looked_up: Vec<bool>,
-    ring: Option<Arc<Ring>>,
+    ring: Option<Arc<HashRing>>,
 }
 
 #[derive(Debug)]
@@ -38,11 +38,11 @@ struct Member {
     endpoint: Arc<Endpoint>,
     health: Health,
     ejection: Ejection,
-    warms_since: Option<Instant>,
+    slow_start_at: Option<Instant>,
 }
 
-impl Endpoints {
-    /// The endpoints that need no lookup; the others come by [`Endpoints::resolved`].
+impl EndpointSet {
+    /// The endpoints that need no lookup; the others come by [`EndpointSet::set_addresses`].
     pub(crate) fn new(config: &Arc<UpstreamConfig>) -> Self {
         let mut endpoints = Self {
             config: Arc::clone(config),
@@ -61,12 +61,12 @@ impl Endpoints {
                     .push(Member::new(Endpoint::new(index, target, address.into()), None));
             }
         }
-        endpoints.lay_ring();
+        endpoints.rebuild_ring();
         endpoints
     }
 
     /// Takes `addresses` for those of `target`; true when that changes anything.
-    pub(crate) fn resolved(
+    pub(crate) fn set_addresses(
         &mut self,
         target: usize,
         addresses: &[impl Copy + Into<Address>],
@@ -91,33 +91,33 @@ impl Endpoints {
         {
             return is_first;
         }
-        let warms_since = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
+        let slow_start_at = (!is_first && !self.config.slow_start.is_zero()).then_some(now);
         let is_of_target = |member: &Member| member.endpoint.target == target;
         let first = self
             .members
             .partition_point(|member| member.endpoint.target < target);
         let end = first + self.members.iter().filter(|member| is_of_target(member)).count();
-        let former = self.members.drain(first..end);
-        let mut former: HashMap<_, _> = former.map(|member| (member.endpoint.resolved, member)).collect();
+        let previous = self.members.drain(first..end);
+        let mut previous: HashMap<_, _> = previous.map(|member| (member.endpoint.resolved, member)).collect();
         let member = |address: Address| {
-            let new = || Member::new(Endpoint::new(target, config, address), warms_since);
-            former.remove(&address).unwrap_or_else(new)
+            let new = || Member::new(Endpoint::new(target, config, address), slow_start_at);
+            previous.remove(&address).unwrap_or_else(new)
         };
         let members: Vec<Member> = addresses.into_iter().map(member).collect();
         self.members.splice(first..first, members);
-        self.lay_ring();
+        self.rebuild_ring();
         true
     }
 
     /// Notes that no addresses of `target` can be found; what is known stays. True when that ends a wait.
-    pub(crate) fn unresolved(&mut self, target: usize) -> bool {
+    pub(crate) fn record_lookup_failure(&mut self, target: usize) -> bool {
         self.looked_up
             .get_mut(target)
             .is_some_and(|looked_up| !std::mem::replace(looked_up, true))
     }
 
     /// Takes in a check of `endpoint`; true when that changes anything.
-    pub(crate) fn checked(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
+    pub(crate) fn record_check(&mut self, endpoint: &Arc<Endpoint>, passed: bool, now: Instant) -> bool {
         let Some(config) = &self.config.health else {
             return false;
         };
@@ -125,16 +125,16 @@ impl Endpoints {
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };
-        let changed = member.health.checked(passed, config);
+        let changed = member.health.record_check(passed, config);
         if changed && passed {
-            member.warms_since = (!slow_start.is_zero()).then_some(now);
+            member.slow_start_at = (!slow_start.is_zero()).then_some(now);
         }
         changed
     }
 
     /// Leaves `endpoint` out for failing requests, unless too many are left out already. True when it is.
     pub(crate) fn eject(&mut self, endpoint: &Arc<Endpoint>, now: Instant) -> bool {
-        let out = self
+        let ejected = self
             .members
             .iter()
             .filter(|member| member.ejection.until().is_some())
@@ -143,17 +143,17 @@ impl Endpoints {
             other.endpoint.target == endpoint.target
                 && other.endpoint.resolved.priority > endpoint.resolved.priority
                 && other.endpoint.resolved.is_routable()
-                && other.place().standing == Standing::Good
+                && other.state().status == EndpointStatus::Healthy
         };
         // A standby takes over only once all endpoints before it are ejected.
-        let may =
-            may_eject(out, self.members.len(), &self.config.ejection) || self.members.iter().any(is_standby);
+        let is_allowed =
+            may_eject(ejected, self.members.len(), &self.config.ejection) || self.members.iter().any(is_standby);
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };
         // It begins anew either way: after as many failures as before, it is tried again to leave it out.
-        member.endpoint.forgive();
-        if !may || member.ejection.until().is_some() {
+        member.endpoint.reset_failures();
+        if !is_allowed || member.ejection.until().is_some() {
             return false;
         }
         member.ejection.eject(&self.config.ejection, now);
@@ -165,18 +165,18 @@ impl Endpoints {
         let Some(member) = find(&mut self.members, endpoint) else {
             return false;
         };
-        member.ejection.shorten(now);
-        self.take_back(now)
+        member.ejection.expire_at(now);
+        self.end_ejections(now)
     }
 
     /// Takes back the endpoints whose time out is over; true when there was one.
-    pub(crate) fn take_back(&mut self, now: Instant) -> bool {
-        let warms_since = (!self.config.slow_start.is_zero()).then_some(now);
+    pub(crate) fn end_ejections(&mut self, now: Instant) -> bool {
+        let slow_start_at = (!self.config.slow_start.is_zero()).then_some(now);
         let mut any = false;
         for member in &mut self.members {
-            if member.ejection.returns(now) {
-                member.endpoint.forgive();
-                member.warms_since = warms_since;
+            if member.ejection.try_readmit(now) {
+                member.endpoint.reset_failures();
+                member.slow_start_at = slow_start_at;
                 any = true;
             }
         }
@@ -184,11 +184,11 @@ impl Endpoints {
     }
 
     /// How all stand.
-    pub(crate) fn snapshot(&self) -> Snapshot {
-        Snapshot {
-            places: self.members.iter().map(Member::place).collect(),
+    pub(crate) fn snapshot(&self) -> EndpointSnapshot {
+        EndpointSnapshot {
+            endpoints: self.members.iter().map(Member::state).collect(),
             ring: self.ring.clone(),
-            next_return: self
+            next_readmission: self
                 .members
                 .iter()
                 .filter_map(|member| member.ejection.until())
@@ -197,34 +197,34 @@ impl Endpoints {
         }
     }
 
-    fn lay_ring(&mut self) {
+    fn rebuild_ring(&mut self) {
         if matches!(self.config.balance, Balance::Hash(_)) {
             let names = self.members.iter();
             let names = names.map(|member| (member.endpoint.name.as_str(), member.endpoint.weight));
-            self.ring = Some(Arc::new(Ring::new(names)));
+            self.ring = Some(Arc::new(HashRing::new(names)));
         }
     }
 }
 
 impl Member {
-    fn new(endpoint: Endpoint, warms_since: Option<Instant>) -> Self {
+    fn new(endpoint: Endpoint, slow_start_at: Option<Instant>) -> Self {
         Self {
             endpoint: Arc::new(endpoint),
             health: Health::default(),
             ejection: Ejection::default(),
-            warms_since,
+            slow_start_at,
         }
     }
 
-    fn place(&self) -> Place {
-        Place {
+    fn state(&self) -> EndpointState {
+        EndpointState {
             endpoint: Arc::clone(&self.endpoint),
-            standing: match (self.health.is_healthy(), self.ejection.until()) {
-                (false, _) => Standing::Unhealthy,
-                (true, Some(_)) => Standing::Ejected,
-                (true, None) => Standing::Good,
+            status: match (self.health.is_healthy(), self.ejection.until()) {
+                (false, _) => EndpointStatus::Unhealthy,
+                (true, Some(_)) => EndpointStatus::Ejected,
+                (true, None) => EndpointStatus::Healthy,
             },
-            warms_since: self.warms_since,
+            slow_start_at: self.slow_start_at,
         }
     }
 }

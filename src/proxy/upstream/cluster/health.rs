@@ -9,7 +9,7 @@ pub(crate) struct Health {
     is_healthy: bool,
     is_known: bool,
     /// Checks in a row that say otherwise.
-    otherwise: u32,
+    opposite_checks: u32,
 }
 
 impl Default for Health {
@@ -17,7 +17,7 @@ impl Default for Health {
         Self {
             is_healthy: true,
             is_known: false,
-            otherwise: 0,
+            opposite_checks: 0,
         }
     }
 }
@@ -28,24 +28,24 @@ impl Health {
     }
 
     /// Takes in a check; true when that changes anything. The first decides alone.
-    pub(crate) fn checked(&mut self, passed: bool, config: &HealthConfig) -> bool {
+    pub(crate) fn record_check(&mut self, passed: bool, config: &HealthConfig) -> bool {
         if passed == self.is_healthy {
-            self.otherwise = 0;
+            self.opposite_checks = 0;
             self.is_known = true;
             return false;
         }
-        self.otherwise += 1;
+        self.opposite_checks += 1;
         let needed = match (self.is_known, self.is_healthy) {
             (false, _) => 1,
             (true, true) => config.unhealthy_after,
             (true, false) => config.healthy_after,
         };
         self.is_known = true;
-        if self.otherwise < needed {
+        if self.opposite_checks < needed {
             return false;
         }
         self.is_healthy = passed;
-        self.otherwise = 0;
+        self.opposite_checks = 0;
         true
     }
 }
@@ -69,10 +69,10 @@ mod tests {
     }
 
     /// The states after each check: `+` passed, `-` failed.
-    fn play(checks: &str) -> String {
+    fn states_after(checks: &str) -> String {
         let mut health = Health::default();
         let state = |check| {
-            health.checked(check == '+', &config());
+            health.record_check(check == '+', &config());
             if health.is_healthy() { 'H' } else { 'u' }
         };
         checks.chars().map(state).collect()
@@ -80,8 +80,8 @@ mod tests {
 
     #[test]
     fn it_takes_several_checks_in_a_row_to_change_but_one_to_learn() {
-        assert_eq!(play("+--+---"), "HHHHHHu");
-        assert_eq!(play("-+-++--"), "uuuuHHH");
-        assert_eq!(play("-"), "u");
+        assert_eq!(states_after("+--+---"), "HHHHHHu");
+        assert_eq!(states_after("-+-++--"), "uuuuHHH");
+        assert_eq!(states_after("-"), "u");
     }
 }

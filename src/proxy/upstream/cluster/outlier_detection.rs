@@ -9,8 +9,8 @@ use weir_config::EjectionConfig;
 pub(crate) struct Ejection {
     until: Option<Instant>,
     /// When it came back last.
-    returned: Option<Instant>,
-    times: u32,
+    readmitted_at: Option<Instant>,
+    count: u32,
 }
 
 impl Ejection {
@@ -22,38 +22,38 @@ impl Ejection {
     /// Leaves it out from `now` on: for the base time, times how often it has been. Every base time that it
     /// stayed in since the last makes up for one.
     pub(crate) fn eject(&mut self, config: &EjectionConfig, now: Instant) {
-        let good = self
-            .returned
+        let healthy_time = self
+            .readmitted_at
             .map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
-        let forgiven = good
+        let decay = healthy_time
             .as_nanos()
             .checked_div(config.base_time.as_nanos())
             .unwrap_or(0);
-        let forgiven = u32::try_from(forgiven).unwrap_or(u32::MAX);
-        self.times = self.times.saturating_sub(forgiven).saturating_add(1);
-        let time = config.base_time.saturating_mul(self.times).min(config.max_time);
+        let decay = u32::try_from(decay).unwrap_or(u32::MAX);
+        self.count = self.count.saturating_sub(decay).saturating_add(1);
+        let time = config.base_time.saturating_mul(self.count).min(config.max_time);
         self.until = Some(now + time);
     }
 
     /// Makes a current ejection expire at `now`.
-    pub(crate) fn shorten(&mut self, now: Instant) {
+    pub(crate) fn expire_at(&mut self, now: Instant) {
         self.until = self.until.map(|until| until.min(now));
     }
 
     /// Takes it back if its time is over; true when it did.
-    pub(crate) fn returns(&mut self, now: Instant) -> bool {
+    pub(crate) fn try_readmit(&mut self, now: Instant) -> bool {
         let is_over = self.until.is_some_and(|until| until <= now);
         if is_over {
-            self.returned = self.until.take();
+            self.readmitted_at = self.until.take();
         }
         is_over
     }
 }
 
 /// Whether one more of `all` endpoints may be left out while `out` are.
-pub(crate) fn may_eject(out: usize, all: usize, config: &EjectionConfig) -> bool {
-    let most = all.saturating_mul(config.share_max_permille as usize) / 1000;
-    out < most
+pub(crate) fn may_eject(ejected: usize, total: usize, config: &EjectionConfig) -> bool {
+    let max = total.saturating_mul(config.share_max_permille as usize) / 1000;
+    ejected < max
 }
 
 #[cfg(test)]
@@ -80,16 +80,16 @@ mod tests {
         let mut now = Instant::now();
         for factor in [1, 2, 3, 3] {
             ejection.eject(&config, now);
-            assert!(!ejection.returns(now + BASE * factor - Duration::from_nanos(1)));
+            assert!(!ejection.try_readmit(now + BASE * factor - Duration::from_nanos(1)));
             now += BASE * factor;
-            assert!(ejection.returns(now) && ejection.until().is_none(), "{factor}");
+            assert!(ejection.try_readmit(now) && ejection.until().is_none(), "{factor}");
         }
         // Four times in a row, less two good base times.
         now += BASE * 2;
         ejection.eject(&config, now);
         assert_eq!(ejection.until(), Some(now + BASE * 3));
         now += BASE * 3;
-        assert!(ejection.returns(now));
+        assert!(ejection.try_readmit(now));
         now += BASE * 100;
         ejection.eject(&config, now);
         assert_eq!(ejection.until(), Some(now + BASE));

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 /// The retries of one upstream, over all workers.
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
-    under_way: AtomicU32,
+    active: AtomicU32,
     permille: u32,
     min: u32,
 }
@@ -16,18 +16,18 @@ impl RetryBudget {
     /// Allows `permille` thousandths of the requests in flight, or `min` if that is more.
     pub(crate) fn new(permille: u32, min: u32) -> Self {
         Self {
-            under_way: AtomicU32::new(0),
+            active: AtomicU32::new(0),
             permille,
             min,
         }
     }
 
     /// Leave for one more retry while `in_flight` requests are; kept until the answer is dropped.
-    pub(crate) fn take(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
+    pub(crate) fn try_acquire(&self, in_flight: u64) -> Option<RetryPermit<'_>> {
         let share = in_flight.saturating_mul(u64::from(self.permille)) / 1000;
-        let most = share.max(u64::from(self.min));
-        let more = |now: u32| (u64::from(now) < most).then_some(now + 1);
-        self.under_way.fetch_update(Relaxed, Relaxed, more).ok()?;
+        let max = share.max(u64::from(self.min));
+        let increment = |now: u32| (u64::from(now) < max).then_some(now + 1);
+        self.active.fetch_update(Relaxed, Relaxed, increment).ok()?;
         Some(RetryPermit(self))
     }
 }
@@ -38,7 +38,7 @@ pub(crate) struct RetryPermit<'b>(&'b RetryBudget);
 
 impl Drop for RetryPermit<'_> {
     fn drop(&mut self) {
-        self.0.under_way.fetch_sub(1, Relaxed);
+        self.0.active.fetch_sub(1, Relaxed);
     }
 }
 
@@ -49,14 +49,14 @@ mod tests {
     #[test]
     fn retries_are_bounded_by_the_share_and_the_minimum_and_come_free_again() {
         let budget = RetryBudget::new(200, 2);
-        let few: Vec<_> = (0..5).filter_map(|_| budget.take(4)).collect();
+        let few: Vec<_> = (0..5).filter_map(|_| budget.try_acquire(4)).collect();
         assert_eq!(few.len(), 2);
-        let more: Vec<_> = (0..50).filter_map(|_| budget.take(100)).collect();
+        let more: Vec<_> = (0..50).filter_map(|_| budget.try_acquire(100)).collect();
         assert_eq!(more.len(), 18);
-        assert!(budget.take(100).is_none() && budget.take(105).is_some());
+        assert!(budget.try_acquire(100).is_none() && budget.try_acquire(105).is_some());
         drop((few, more));
-        assert!(budget.take(0).is_some());
+        assert!(budget.try_acquire(0).is_some());
         let none = RetryBudget::new(0, 0);
-        assert!(none.take(1_000_000).is_none());
+        assert!(none.try_acquire(1_000_000).is_none());
     }
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::endpoint::Endpoint;
-use crate::upstream::load_balancer::ring_hash::Ring;
+use crate::upstream::load_balancer::ring_hash::HashRing;
 
 /// Steps in which a slow start raises the share of an endpoint.
 const SLOW_START_STEPS: u32 = 20;
 
 /// The state of an endpoint, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
-    Good,
+pub(crate) enum EndpointStatus {
+    Healthy,
     /// It is skipped for a while, because requests failed.
     Ejected,
     /// Its health checks fail.
@@ -22,56 +22,56 @@ pub(crate) enum Standing {
 
 /// All endpoints at one time.
 #[derive(Debug)]
-pub(crate) struct Snapshot {
-    pub(crate) places: Vec<Place>,
+pub(crate) struct EndpointSnapshot {
+    pub(crate) endpoints: Vec<EndpointState>,
     /// The hash ring, if requests are balanced by key.
-    pub(crate) ring: Option<Arc<Ring>>,
+    pub(crate) ring: Option<Arc<HashRing>>,
     /// When the first ejected endpoint may come back.
-    pub(crate) next_return: Option<Instant>,
+    pub(crate) next_readmission: Option<Instant>,
     /// No endpoint is known, and some name has not been looked up yet.
     pub(crate) is_resolving: bool,
 }
 
 /// One endpoint at one time.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct EndpointState {
     pub(crate) endpoint: Arc<Endpoint>,
-    pub(crate) standing: Standing,
+    pub(crate) status: EndpointStatus,
     /// The start of its slow start, while that lasts.
-    pub(crate) warms_since: Option<Instant>,
+    pub(crate) slow_start_at: Option<Instant>,
 }
 
 /// The weights of a snapshot's endpoints at one time.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Weights {
     /// In the order of the endpoints; zero is not used.
-    pub(crate) of: Vec<u32>,
+    pub(crate) values: Vec<u32>,
     /// The next change due to a slow start.
-    pub(crate) until: Option<Instant>,
+    pub(crate) valid_until: Option<Instant>,
 }
 
-impl Place {
+impl EndpointState {
     /// Orders the endpoints that are tried when all regular ones are unreachable. Lower values come first.
     pub(crate) fn fallback_rank(&self) -> impl Ord + use<> {
         let address = self.endpoint.resolved;
-        (!address.is_routable(), self.standing, address.priority)
+        (!address.is_routable(), self.status, address.priority)
     }
 }
 
-impl Snapshot {
+impl EndpointSnapshot {
     /// Whether no endpoint is available, so that all are used.
     pub(crate) fn is_panic(&self) -> bool {
-        !self.places.is_empty() && !self.places.iter().any(self.is_available())
+        !self.endpoints.is_empty() && !self.endpoints.iter().any(self.is_available())
     }
 
     /// Returns a test for endpoints that are healthy and not ejected. Unroutable ones pass only if there are no others.
-    fn is_available(&self) -> impl Fn(&Place) -> bool + use<> {
+    fn is_available(&self) -> impl Fn(&EndpointState) -> bool + use<> {
         let any_routable = self
-            .places
+            .endpoints
             .iter()
-            .any(|place| place.endpoint.resolved.is_routable());
-        move |place| {
-            place.standing == Standing::Good && (place.endpoint.resolved.is_routable() || !any_routable)
+            .any(|state| state.endpoint.resolved.is_routable());
+        move |state| {
+            state.status == EndpointStatus::Healthy && (state.endpoint.resolved.is_routable() || !any_routable)
         }
     }
 
@@ -79,25 +79,25 @@ impl Snapshot {
     pub(crate) fn weights(&self, slow_start: Duration, now: Instant) -> Weights {
         let panic = self.is_panic();
         let is_available = self.is_available();
-        let is_candidate = |place: &Place| panic || is_available(place);
+        let is_candidate = |state: &EndpointState| panic || is_available(state);
         let mut best = HashMap::new();
-        for Place { endpoint, .. } in self.places.iter().filter(|place| is_candidate(place)) {
+        for EndpointState { endpoint, .. } in self.endpoints.iter().filter(|state| is_candidate(state)) {
             let priority = best.entry(endpoint.target).or_insert(u32::MAX);
             *priority = endpoint.resolved.priority.min(*priority);
         }
         let mut warming = false;
-        let weight = |place: &Place| {
-            let full = place.endpoint.weight.saturating_mul(SLOW_START_STEPS);
-            if !is_candidate(place)
-                || best.get(&place.endpoint.target) != Some(&place.endpoint.resolved.priority)
+        let weight = |state: &EndpointState| {
+            let full = state.endpoint.weight.saturating_mul(SLOW_START_STEPS);
+            if !is_candidate(state)
+                || best.get(&state.endpoint.target) != Some(&state.endpoint.resolved.priority)
             {
                 return 0;
             }
             if panic {
                 return full;
             }
-            let age = place
-                .warms_since
+            let age = state
+                .slow_start_at
                 .map(|since| now.saturating_duration_since(since));
             match age.filter(|age| *age < slow_start) {
                 None => full,
@@ -105,15 +105,15 @@ impl Snapshot {
                     warming = true;
                     let step = age.as_nanos() * u128::from(SLOW_START_STEPS) / slow_start.as_nanos().max(1);
                     let step = u32::try_from(step).unwrap_or(SLOW_START_STEPS).max(1);
-                    place.endpoint.weight.saturating_mul(step)
+                    state.endpoint.weight.saturating_mul(step)
                 }
             }
         };
-        let of = self.places.iter().map(weight).collect();
+        let values = self.endpoints.iter().map(weight).collect();
         let step = warming.then(|| now + slow_start / SLOW_START_STEPS);
         Weights {
-            of,
-            until: [self.next_return, step].into_iter().flatten().min(),
+            values,
+            valid_until: [self.next_readmission, step].into_iter().flatten().min(),
         }
     }
 }

@@ -13,15 +13,15 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::watch;
 use weir_config::{UpstreamConfig, UpstreamProtocol};
 
-use super::consecutive_failures::Streak;
+use super::consecutive_failures::FailureStreak;
 use super::endpoint::Endpoint;
-use super::endpoint_set::Endpoints;
+use super::endpoint_set::EndpointSet;
 use super::retry_budget::RetryBudget;
-use super::snapshot::{Place, Snapshot, Standing};
-use super::stats::{EndpointReading, UpstreamReading};
+use super::snapshot::{EndpointState, EndpointSnapshot, EndpointStatus};
+use super::stats::{EndpointStats, UpstreamStats};
 use super::target::TargetInfo;
 use crate::telemetry::metrics::{Count, UpstreamFailure, add_all};
-use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerCheck, TlsError};
+use crate::transport::tls::{ClientIdentity, ClientTls, ClientTlsOptions, ServerTrust, TlsError};
 use crate::upstream::discovery::dns::{self, Resolution};
 
 /// One upstream, as the node sees it.
@@ -29,39 +29,39 @@ pub(crate) struct UpstreamState {
     pub(crate) config: Arc<UpstreamConfig>,
     /// What is known of each target beforehand, in the order of the configuration.
     pub(crate) targets: Vec<TargetInfo>,
-    pub(crate) budget: RetryBudget,
-    pub(crate) streak: Streak,
-    endpoints: Mutex<Endpoints>,
+    pub(crate) retry_budget: RetryBudget,
+    pub(crate) streak: FailureStreak,
+    endpoints: Mutex<EndpointSet>,
     /// By the index of the target.
     resolutions: Mutex<HashMap<usize, Resolution>>,
-    snapshot: ArcSwap<Snapshot>,
+    snapshot: ArcSwap<EndpointSnapshot>,
     generation: AtomicU64,
     changes: watch::Sender<()>,
     ejections: Arc<AtomicU64>,
     /// What secures connections to `https` targets, once it was read.
     tls: ArcSwapOption<ClientTls>,
-    slots: Arc<[Slot]>,
+    counters: Arc<[WorkerCounters]>,
 }
 
 /// What one worker counts of one upstream, alone on its cache lines.
 #[derive(Default)]
 #[repr(align(128))]
-pub(crate) struct Slot {
+pub(crate) struct WorkerCounters {
     /// Requests in flight: from their first try to the end of their response.
     pub(crate) in_flight: Count,
     pub(crate) retries: Count,
     /// Retries that the budget did not allow.
-    pub(crate) retries_refused: Count,
+    pub(crate) retries_denied: Count,
     /// Requests that found too many waiting for a connection.
-    pub(crate) pending_refused: Count,
+    pub(crate) pending_overflow: Count,
     /// Requests that waited too long for one.
     pub(crate) pending_timed_out: Count,
     failures: [Count; UpstreamFailure::ALL.len()],
 }
 
-impl Slot {
+impl WorkerCounters {
     /// Counts a request without a whole response.
-    pub(crate) fn failed(&self, failure: UpstreamFailure) {
+    pub(crate) fn record_failure(&self, failure: UpstreamFailure) {
         self.failures[failure as usize].add(1);
     }
 }
@@ -69,42 +69,42 @@ impl Slot {
 impl UpstreamState {
     pub(crate) fn new(config: &UpstreamConfig, workers: usize) -> Self {
         let config = Arc::new(config.clone());
-        let endpoints = Endpoints::new(&config);
+        let endpoints = EndpointSet::new(&config);
         Self {
             targets: config
                 .targets
                 .iter()
                 .map(|target| TargetInfo::new(target, &config))
                 .collect(),
-            budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
+            retry_budget: RetryBudget::new(config.retries.budget_permille, config.retries.budget_min),
             snapshot: ArcSwap::from_pointee(endpoints.snapshot()),
             endpoints: Mutex::new(endpoints),
             resolutions: Mutex::default(),
-            streak: Streak::default(),
+            streak: FailureStreak::default(),
             generation: AtomicU64::new(0),
             changes: watch::channel(()).0,
             ejections: Arc::default(),
             tls: ArcSwapOption::empty(),
-            slots: (0..workers.max(1)).map(|_| Slot::default()).collect(),
+            counters: (0..workers.max(1)).map(|_| WorkerCounters::default()).collect(),
             config,
         }
     }
 
     /// Continues the counters and the DNS answers of `former`, the upstream of the same name before a reload.
-    pub(crate) fn continuing(mut self, former: Option<&Arc<Self>>, now: Instant) -> Self {
-        let Some(former) = former else { return self };
-        self.ejections = Arc::clone(&former.ejections);
-        self.slots = Arc::clone(&former.slots);
-        let former_names: HashMap<_, _> = dns::names(&former.config)
-            .map(|(target, host)| ((host, former.config.targets[target].port), target))
+    pub(crate) fn inherit(mut self, previous: Option<&Arc<Self>>, now: Instant) -> Self {
+        let Some(previous) = previous else { return self };
+        self.ejections = Arc::clone(&previous.ejections);
+        self.counters = Arc::clone(&previous.counters);
+        let previous_names: HashMap<_, _> = dns::dns_targets(&previous.config)
+            .map(|(target, host)| ((host, previous.config.targets[target].port), target))
             .collect();
-        for (target, host) in dns::names(&self.config) {
-            let Some(same) = former_names.get(&(host, self.config.targets[target].port)) else {
+        for (target, host) in dns::dns_targets(&self.config) {
+            let Some(same) = previous_names.get(&(host, self.config.targets[target].port)) else {
                 continue;
             };
-            let resolution = former.resolution(*same);
+            let resolution = previous.resolution(*same);
             if let Some(addresses) = &resolution.addresses {
-                self.change(|endpoints| endpoints.resolved(target, addresses, now));
+                self.update(|endpoints| endpoints.set_addresses(target, addresses, now));
             }
             self.set_resolution(target, resolution);
         }
@@ -122,7 +122,7 @@ impl UpstreamState {
     }
 
     /// Whether the configuration names files for TLS, which may change.
-    pub(crate) fn has_files(&self) -> bool {
+    pub(crate) fn has_tls_files(&self) -> bool {
         self.config.tls.ca_file.is_some() || self.config.tls.certificate.is_some()
     }
 
@@ -130,19 +130,19 @@ impl UpstreamState {
     ///
     /// # Errors
     /// A file cannot be read or used, or the system has no authorities. What is known stays.
-    pub(crate) fn secure(&self) -> Result<bool, TlsError> {
+    pub(crate) fn load_tls(&self) -> Result<bool, TlsError> {
         if !self.config.targets.iter().any(|target| target.tls) {
             return Ok(false);
         }
         let tls = &self.config.tls;
         let check = match (&tls.ca_file, tls.insecure_accept_any_certificate) {
-            (_, true) => ServerCheck::None,
-            (Some(file), false) => ServerCheck::Authorities(file),
-            (None, false) => ServerCheck::System,
+            (_, true) => ServerTrust::Insecure,
+            (Some(file), false) => ServerTrust::CaFile(file),
+            (None, false) => ServerTrust::System,
         };
         let identity = tls.certificate.as_ref().zip(tls.key.as_ref());
         let options = ClientTlsOptions {
-            check,
+            trust: check,
             identity: identity.map(|(cert, key)| ClientIdentity { cert, key }),
             http2: self.config.protocol != UpstreamProtocol::Http1,
         };
@@ -165,7 +165,7 @@ impl UpstreamState {
         self.generation.load(Acquire)
     }
 
-    pub(crate) fn snapshot(&self) -> Arc<Snapshot> {
+    pub(crate) fn snapshot(&self) -> Arc<EndpointSnapshot> {
         self.snapshot.load_full()
     }
 
@@ -174,8 +174,8 @@ impl UpstreamState {
         self.changes.subscribe()
     }
 
-    /// Changes the endpoints, and tells everybody if `change` says that it did.
-    pub(crate) fn change(&self, change: impl FnOnce(&mut Endpoints) -> bool) -> bool {
+    /// Changes the endpoints, and tells everybody if `update` says that it did.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut EndpointSet) -> bool) -> bool {
         let mut endpoints = self.endpoints.lock().unwrap_or_else(PoisonError::into_inner);
         let changed = change(&mut endpoints);
         if changed {
@@ -187,12 +187,12 @@ impl UpstreamState {
     }
 
     /// Notes that a request to `endpoint` failed, and leaves it out when it was one too many.
-    pub(crate) fn failed(&self, endpoint: &Arc<Endpoint>, now: impl FnOnce() -> Instant) {
+    pub(crate) fn record_failure(&self, endpoint: &Arc<Endpoint>, now: impl FnOnce() -> Instant) {
         let allowed = self.config.ejection.failures;
-        if allowed == 0 || endpoint.failed() < allowed {
+        if allowed == 0 || endpoint.record_failure() < allowed {
             return;
         }
-        if self.change(|endpoints| endpoints.eject(endpoint, now())) {
+        if self.update(|endpoints| endpoints.eject(endpoint, now())) {
             self.ejections.fetch_add(1, Relaxed);
             weir_telemetry::log::warn!(
                 upstream = self.config.name,
@@ -204,45 +204,45 @@ impl UpstreamState {
 
     /// Ends the ejection of `endpoint`, which has served a request that others could not.
     #[cold]
-    pub(crate) fn recovered(&self, endpoint: &Arc<Endpoint>, now: Instant) {
-        if self.snapshot.load().next_return.is_some() {
-            self.change(|endpoints| endpoints.readmit(endpoint, now));
+    pub(crate) fn readmit(&self, endpoint: &Arc<Endpoint>, now: Instant) {
+        if self.snapshot.load().next_readmission.is_some() {
+            self.update(|endpoints| endpoints.readmit(endpoint, now));
         }
     }
 
     /// What one worker counts. Only that worker writes to it.
-    pub(crate) fn slot(&self, worker: usize) -> &Slot {
-        &self.slots[worker % self.slots.len()]
+    pub(crate) fn worker_counters(&self, worker: usize) -> &WorkerCounters {
+        &self.counters[worker % self.counters.len()]
     }
 
     /// Requests in flight from all workers.
     pub(crate) fn in_flight(&self) -> u64 {
-        self.slots.iter().map(|slot| slot.in_flight.get()).sum()
+        self.counters.iter().map(|counters| counters.in_flight.get()).sum()
     }
 
     /// What there is to see from outside.
-    pub(crate) fn reading(&self) -> UpstreamReading {
+    pub(crate) fn stats(&self) -> UpstreamStats {
         let snapshot = self.snapshot.load();
-        let sum = |count: fn(&Slot) -> &Count| self.slots.iter().map(|slot| count(slot).get()).sum();
-        let endpoint = |place: &Place| EndpointReading {
-            name: place.endpoint.name.clone(),
-            is_healthy: place.standing != Standing::Unhealthy,
-            is_ejected: place.standing == Standing::Ejected,
+        let sum = |count: fn(&WorkerCounters) -> &Count| self.counters.iter().map(|counters| count(counters).get()).sum();
+        let endpoint = |state: &EndpointState| EndpointStats {
+            name: state.endpoint.name.clone(),
+            is_healthy: state.status != EndpointStatus::Unhealthy,
+            is_ejected: state.status == EndpointStatus::Ejected,
         };
         let mut failures = [0; UpstreamFailure::ALL.len()];
-        self.slots
+        self.counters
             .iter()
-            .for_each(|slot| add_all(&mut failures, &slot.failures));
-        UpstreamReading {
+            .for_each(|counters| add_all(&mut failures, &counters.failures));
+        UpstreamStats {
             name: self.config.name.clone(),
-            endpoints: snapshot.places.iter().map(endpoint).collect(),
+            endpoints: snapshot.endpoints.iter().map(endpoint).collect(),
             is_panic: snapshot.is_panic(),
             in_flight: self.in_flight(),
             ejections: self.ejections.load(Relaxed),
-            retries: sum(|slot| &slot.retries),
-            retries_refused: sum(|slot| &slot.retries_refused),
-            pending_refused: sum(|slot| &slot.pending_refused),
-            pending_timed_out: sum(|slot| &slot.pending_timed_out),
+            retries: sum(|counters| &counters.retries),
+            retries_refused: sum(|counters| &counters.retries_denied),
+            pending_refused: sum(|counters| &counters.pending_overflow),
+            pending_timed_out: sum(|counters| &counters.pending_timed_out),
             failures,
         }
     }

@@ -4,11 +4,11 @@ use crate::telemetry::metrics::UpstreamFailure;
 
 /// One upstream at about one time; counts are totals since it was configured.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UpstreamReading {
+pub struct UpstreamStats {
     /// Its name; empty where several are read together.
     pub name: String,
     /// Its endpoints, in the order of the configuration.
-    pub endpoints: Vec<EndpointReading>,
+    pub endpoints: Vec<EndpointStats>,
     /// No endpoint is healthy and in, so all are used.
     pub is_panic: bool,
     /// Requests in flight to it.
@@ -27,10 +27,10 @@ pub struct UpstreamReading {
     pub failures: [u64; UpstreamFailure::ALL.len()],
 }
 
-impl UpstreamReading {
+impl UpstreamStats {
     /// What both have counted, without a name or endpoints.
     #[expect(clippy::needless_pass_by_value, reason = "readings are reduced by it")]
-    pub(crate) fn together(self, other: Self) -> Self {
+    pub(crate) fn merge(self, other: Self) -> Self {
         let mut failures = self.failures;
         let more = failures.iter_mut().zip(other.failures);
         more.for_each(|(sum, count)| *sum += count);
@@ -51,7 +51,7 @@ impl UpstreamReading {
 
 /// One endpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EndpointReading {
+pub struct EndpointStats {
     /// Address, with the name that it was found by.
     pub name: String,
     /// Its checks pass, or there are none.

@@ -5,10 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderValue, Method, Request, Uri, header};
 use hyper::body::Body;
-use weir_config::request::path::below;
+use weir_config::request::path::join_base_path;
 use weir_config::{Target, UpstreamConfig, UpstreamProtocol};
 
-use crate::protocol::headers::hop_by_hop::has;
+use crate::protocol::headers::hop_by_hop::has_header;
 
 /// A target, ready to be addressed.
 pub(crate) struct TargetInfo {
@@ -18,12 +18,12 @@ pub(crate) struct TargetInfo {
     authority: HeaderValue,
     scheme: Scheme,
     /// Which HTTP it speaks, unless that is found out by TLS.
-    pub(crate) speaks: Option<Speaks>,
+    pub(crate) version: Option<HttpVersion>,
 }
 
 /// Which HTTP a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Speaks {
+pub(crate) enum HttpVersion {
     Http1,
     Http2,
 }
@@ -41,55 +41,55 @@ impl TargetInfo {
             base_path: target.base_path.clone(),
             authority: HeaderValue::try_from(authority).expect("a checked host is visible ASCII"),
             scheme: if target.tls { Scheme::HTTPS } else { Scheme::HTTP },
-            speaks: match config.protocol {
-                UpstreamProtocol::Http1 => Some(Speaks::Http1),
-                UpstreamProtocol::Http2 => Some(Speaks::Http2),
+            version: match config.protocol {
+                UpstreamProtocol::Http1 => Some(HttpVersion::Http1),
+                UpstreamProtocol::Http2 => Some(HttpVersion::Http2),
                 UpstreamProtocol::Auto => None,
             },
         }
     }
 
-    /// Puts the request in the form that goes over a connection that carries `speaks`, with `path` below the target's own.
-    pub(crate) fn address<B: Body>(&self, request: &mut Request<B>, path: &PathAndQuery, speaks: Speaks) {
-        self.address_whole(request, below(&self.base_path, path), speaks);
+    /// Puts the request in the form that goes over a connection that carries `version`, with `path` below the target's own.
+    pub(crate) fn prepare<B: Body>(&self, request: &mut Request<B>, path: &PathAndQuery, version: HttpVersion) {
+        self.prepare_exact(request, join_base_path(&self.base_path, path), version);
     }
 
     /// The same, with `path` as it stands.
-    pub(crate) fn address_whole<B: Body>(
+    pub(crate) fn prepare_exact<B: Body>(
         &self,
         request: &mut Request<B>,
         path: PathAndQuery,
-        speaks: Speaks,
+        version: HttpVersion,
     ) {
-        match speaks {
-            Speaks::Http1 => self.address_http1(request, path),
-            Speaks::Http2 => self.address_http2(request, path),
+        match version {
+            HttpVersion::Http1 => self.prepare_http1(request, path),
+            HttpVersion::Http2 => self.prepare_http2(request, path),
         }
     }
 
     /// Origin form (RFC 9112 §3.2.1), a Host, and a framing for a body of unknown length.
     /// Where a method wants content, that there is none has to be said, too (RFC 9110 §8.6).
-    fn address_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+    fn prepare_http1<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         *request.uri_mut() = Uri::from(path);
-        if request.body().is_end_stream() && wants_content(request.method()) {
+        if request.body().is_end_stream() && expects_body(request.method()) {
             let none = HeaderValue::from_static("0");
             request.headers_mut().insert(header::CONTENT_LENGTH, none);
         }
-        let is_open = !request.body().is_end_stream() && request.body().size_hint().exact().is_none();
-        if is_open && !has(request.headers(), &header::CONTENT_LENGTH) {
+        let is_unsized = !request.body().is_end_stream() && request.body().size_hint().exact().is_none();
+        if is_unsized && !has_header(request.headers(), &header::CONTENT_LENGTH) {
             let chunked = HeaderValue::from_static("chunked");
             request.headers_mut().insert(header::TRANSFER_ENCODING, chunked);
         }
-        if !has(request.headers(), &header::HOST) {
+        if !has_header(request.headers(), &header::HOST) {
             request.headers_mut().insert(header::HOST, self.authority.clone());
         }
     }
 
     /// The Host becomes `:authority`, and nothing is left of what concerns one connection (RFC 9113 §8.2.2,
     /// §8.3.1). `TE: trailers` stays: it is allowed, and gRPC asks for it.
-    fn address_http2<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
+    fn prepare_http2<B: Body>(&self, request: &mut Request<B>, path: PathAndQuery) {
         let length = request.body().size_hint().exact();
-        let length = length.filter(|length| *length > 0 || wants_content(request.method()));
+        let length = length.filter(|length| *length > 0 || expects_body(request.method()));
         let headers = request.headers_mut();
         if let Some(length) = length {
             headers
@@ -117,7 +117,7 @@ impl TargetInfo {
 }
 
 /// Whether `method` gives content a meaning (RFC 9110 §9.3), or is none that is known to give it none.
-fn wants_content(method: &Method) -> bool {
+fn expects_body(method: &Method) -> bool {
     let others = [Method::GET, Method::HEAD, Method::DELETE, Method::OPTIONS];
     !others.contains(method)
 }
@@ -137,7 +137,7 @@ mod tests {
         TargetInfo::new(&upstream.targets[0], upstream)
     }
 
-    fn addressed(url: &str, host: Option<&str>, speaks: Speaks) -> Request<Empty<Bytes>> {
+    fn prepared(url: &str, host: Option<&str>, version: HttpVersion) -> Request<Empty<Bytes>> {
         let mut request = Request::new(Empty::new());
         let headers = request.headers_mut();
         if let Some(host) = host {
@@ -145,13 +145,13 @@ mod tests {
         }
         headers.insert(header::TE, HeaderValue::from_static("trailers"));
         headers.insert(header::CONNECTION, HeaderValue::from_static("te"));
-        target(url).address(&mut request, &PathAndQuery::from_static("/x?y"), speaks);
+        target(url).prepare(&mut request, &PathAndQuery::from_static("/x?y"), version);
         request
     }
 
     #[test]
     fn http1_gets_origin_form_and_a_host() {
-        let request = addressed("http://app.test:81/base", None, Speaks::Http1);
+        let request = prepared("http://app.test:81/base", None, HttpVersion::Http1);
         assert_eq!(request.uri(), "/base/x?y");
         assert_eq!(request.headers()[header::HOST], "app.test:81");
         for (url, host) in [
@@ -160,9 +160,9 @@ mod tests {
             ("https://app.test:80", "app.test:80"),
             ("http://[::1]", "[::1]"),
         ] {
-            assert_eq!(addressed(url, None, Speaks::Http1).headers()[header::HOST], host);
+            assert_eq!(prepared(url, None, HttpVersion::Http1).headers()[header::HOST], host);
         }
-        let request = addressed("http://app.test:81", Some("shop.test"), Speaks::Http1);
+        let request = prepared("http://app.test:81", Some("shop.test"), HttpVersion::Http1);
         assert_eq!(
             (
                 request.uri().to_string().as_str(),
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn http2_gets_an_authority_and_nothing_that_concerns_one_connection() {
-        let request = addressed("https://app.test/base", Some("shop.test:8443"), Speaks::Http2);
+        let request = prepared("https://app.test/base", Some("shop.test:8443"), HttpVersion::Http2);
         assert_eq!(request.uri(), "https://shop.test:8443/base/x?y");
         assert!(
             !request.headers().contains_key(header::HOST)
@@ -182,7 +182,7 @@ mod tests {
         );
         assert_eq!(request.headers()[header::TE], "trailers");
         // What no URI can hold falls back to the target.
-        let request = addressed("http://[::1]:81", Some("a:b:c"), Speaks::Http2);
+        let request = prepared("http://[::1]:81", Some("a:b:c"), HttpVersion::Http2);
         assert_eq!(request.uri(), "http://[::1]:81/x?y");
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 
-use weir_io::resolver::Target;
+use weir_io::resolver::SrvTarget;
 
 /// The weight of the heaviest address of an SRV priority. It bounds the size of hash rings.
 const WEIGHT_MAX: f64 = 100.0;
 
 /// Added to the priority of an unroutable address.
-const UNROUTABLE: u32 = 1 << u16::BITS;
+const UNROUTABLE_PENALTY: u32 = 1 << u16::BITS;
 
 /// One address of a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,18 +38,18 @@ impl Address {
     /// An address to which this host has no route ranks behind all SRV priorities (RFC 6724 §6, rule 1).
     pub(crate) fn new(socket: SocketAddr, priority: u16, is_routable: impl Fn(SocketAddr) -> bool) -> Self {
         Self {
-            priority: u32::from(priority) + if is_routable(socket) { 0 } else { UNROUTABLE },
+            priority: u32::from(priority) + if is_routable(socket) { 0 } else { UNROUTABLE_PENALTY },
             ..socket.into()
         }
     }
 
     pub(crate) fn is_routable(self) -> bool {
-        self.priority < UNROUTABLE
+        self.priority < UNROUTABLE_PENALTY
     }
 }
 
 /// Converts SRV records. A weight is the share of a record within its priority (RFC 2782), so its addresses divide it.
-pub(crate) fn of_srv(targets: &[Target], is_routable: impl Fn(SocketAddr) -> bool) -> Vec<Address> {
+pub(crate) fn from_srv(targets: &[SrvTarget], is_routable: impl Fn(SocketAddr) -> bool) -> Vec<Address> {
     // By priority and address: the shares by weight, and those if all records had the same weight.
     let mut priorities = BTreeMap::<u32, BTreeMap<SocketAddr, (f64, f64)>>::new();
     let mut ports = HashMap::new();
@@ -105,14 +105,14 @@ mod tests {
 
     /// Converts records of a priority, a weight and hosts. Hosts from 200 are unroutable.
     fn convert(records: &[(u16, u16, &[u8])]) -> Vec<Address> {
-        let target = |&(priority, weight, hosts): &(u16, u16, &[u8])| Target {
+        let target = |&(priority, weight, hosts): &(u16, u16, &[u8])| SrvTarget {
             host: String::new(),
             addresses: hosts.iter().map(|host| ([10, 0, 0, *host], 80).into()).collect(),
             priority,
             weight,
         };
         let targets: Vec<_> = records.iter().map(target).collect();
-        of_srv(&targets, |socket| socket < ([10, 0, 0, 200], 0).into())
+        from_srv(&targets, |socket| socket < ([10, 0, 0, 200], 0).into())
     }
 
     #[test]

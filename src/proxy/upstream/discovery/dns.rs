@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, RngCore, SeedableRng};
 use weir_config::{DnsConfig, UpstreamConfig};
-use weir_io::resolver::{NameServers, Target, look_up, look_up_targets};
+use weir_io::resolver::{NameServers, SrvTarget, look_up, look_up_targets};
 use weir_io::sockets::is_routable;
 
 use super::address::{self, Address};
@@ -24,13 +24,13 @@ use crate::upstream::cluster::state::UpstreamState;
 
 /// When to look up a name next. Pure.
 #[derive(Clone, Copy, Debug)]
-struct Schedule {
+struct LookupSchedule {
     ttl_min: Duration,
     ttl_max: Duration,
     failures: u32,
 }
 
-impl Schedule {
+impl LookupSchedule {
     fn new(dns: &DnsConfig) -> Self {
         Self {
             ttl_min: dns.ttl_min,
@@ -46,7 +46,7 @@ impl Schedule {
     }
 
     /// After an answer that holds for `ttl`, with one family that could not be looked up.
-    fn after_part(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
+    fn after_partial(&mut self, ttl: Duration, rng: &mut impl RngCore) -> Duration {
         self.after_failure(rng).min(ttl.max(self.ttl_min))
     }
 
@@ -66,13 +66,13 @@ pub(crate) struct Resolution {
     /// The addresses of the name itself.
     ips: Vec<IpAddr>,
     /// Set while SRV records define the endpoints.
-    targets: Option<Vec<Target>>,
+    targets: Option<Vec<SrvTarget>>,
     /// The endpoints that result, once there has been an answer.
     pub(crate) addresses: Option<Vec<Address>>,
 }
 
 /// The targets of an upstream that are names, with their index.
-pub(crate) fn names(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
+pub(crate) fn dns_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
     targets
         .filter(|(_, target)| target.service.is_none())
@@ -81,14 +81,14 @@ pub(crate) fn names(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &st
 }
 
 /// Looks up `name` for as long as it is polled, and tells `state` the addresses of its target.
-pub(crate) async fn keep_up(
+pub(crate) async fn resolve_loop(
     servers: Rc<RefCell<NameServers>>,
     state: Arc<UpstreamState>,
     target: usize,
     name: String,
     dns: DnsConfig,
 ) {
-    let mut schedule = Schedule::new(&dns);
+    let mut schedule = LookupSchedule::new(&dns);
     let mut rng = SmallRng::from_os_rng();
     let port = state.config.targets[target].port;
     let Resolution {
@@ -112,15 +112,15 @@ pub(crate) async fn keep_up(
         };
         // The new addresses with their TTL, and the reason if there are none or some are old.
         let (found, failed) = match service {
-            Ok(Some(found)) if found.targets.is_empty() && found.failed.is_some() => {
+            Ok(Some(found)) if found.targets.is_empty() && found.error.is_some() => {
                 targets.get_or_insert_default();
-                (None, found.failed.map(|error| error.to_string()))
+                (None, found.error.map(|error| error.to_string()))
             }
             Ok(Some(found)) => {
-                let addresses = address::of_srv(targets.insert(found.targets), is_routable);
+                let addresses = address::from_srv(targets.insert(found.targets), is_routable);
                 (
                     Some((addresses, found.ttl)),
-                    found.failed.map(|error| error.to_string()),
+                    found.error.map(|error| error.to_string()),
                 )
             }
             // The name's own addresses at the configured port may belong to another service.
@@ -131,7 +131,7 @@ pub(crate) async fn keep_up(
                     (known, targets) = (found.addresses, None);
                     let address = |ip: &IpAddr| Address::new(SocketAddr::new(*ip, port), 0, is_routable);
                     let failed = found
-                        .failed
+                        .error
                         .or(absent.err().map(|error| format!("SRV query: {error}")));
                     (Some((known.iter().map(address).collect(), found.ttl)), failed)
                 }
@@ -151,11 +151,11 @@ pub(crate) async fn keep_up(
                 update(&state, target, &name, last.insert(addresses));
                 match failed {
                     None => schedule.after_answer(ttl),
-                    Some(_) => schedule.after_part(ttl, &mut rng),
+                    Some(_) => schedule.after_partial(ttl, &mut rng),
                 }
             }
             None => {
-                state.change(|endpoints| endpoints.unresolved(target));
+                state.update(|endpoints| endpoints.record_lookup_failure(target));
                 schedule.after_failure(&mut rng)
             }
         };
@@ -173,7 +173,7 @@ pub(crate) async fn keep_up(
 
 /// Replaces the addresses of `target`, and logs a change.
 fn update(state: &UpstreamState, target: usize, name: &str, addresses: &[Address]) {
-    if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
+    if state.update(|endpoints| endpoints.set_addresses(target, addresses, Instant::now())) {
         let addresses: Vec<_> = addresses.iter().map(|address| address.socket).collect();
         weir_telemetry::log::info!(
             upstream = state.config.name,
@@ -191,7 +191,7 @@ mod tests {
     #[test]
     fn answers_hold_for_their_ttl_within_bounds_and_failures_back_off_up_to_the_longest() {
         let second = Duration::from_secs(1);
-        let mut schedule = Schedule {
+        let mut schedule = LookupSchedule {
             ttl_min: 2 * second,
             ttl_max: 30 * second,
             failures: 0,
@@ -210,7 +210,7 @@ mod tests {
         assert!(schedule.after_failure(&mut rng) <= 2 * second);
         // What was found of a part does not outlast its TTL for the other part's failing.
         for longest in [4, 8, 9, 9] {
-            assert!(schedule.after_part(9 * second, &mut rng) <= longest * second);
+            assert!(schedule.after_partial(9 * second, &mut rng) <= longest * second);
         }
     }
 }

@@ -18,14 +18,14 @@ use crate::upstream::cluster::state::UpstreamState;
 pub type ServiceAddresses = BTreeMap<String, Vec<SocketAddr>>;
 
 /// The targets of an upstream that are services, with their index.
-pub(crate) fn services(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
+pub(crate) fn service_targets(config: &UpstreamConfig) -> impl Iterator<Item = (usize, &str)> {
     let targets = config.targets.iter().enumerate();
     let targets = targets.filter(|(_, target)| target.unix_path().is_none());
     targets.filter_map(|(index, target)| Some((index, target.service.as_deref()?)))
 }
 
 /// One target that is a service, and what was said of it last.
-struct Followed {
+struct ServiceTarget {
     state: Arc<UpstreamState>,
     target: usize,
     service: String,
@@ -33,14 +33,14 @@ struct Followed {
     addresses: Option<Vec<SocketAddr>>,
 }
 
-impl Followed {
-    fn look(&mut self, known: &ServiceAddresses) {
+impl ServiceTarget {
+    fn update(&mut self, known: &ServiceAddresses) {
         let addresses = known.get(&self.service).map_or(&[][..], Vec::as_slice);
         if self.addresses.as_deref() == Some(addresses) {
             return;
         }
         let (state, target) = (&self.state, self.target);
-        if state.change(|endpoints| endpoints.resolved(target, addresses, Instant::now())) {
+        if state.update(|endpoints| endpoints.set_addresses(target, addresses, Instant::now())) {
             weir_telemetry::log::debug!(
                 upstream = state.config.name,
                 service = self.service,
@@ -53,13 +53,13 @@ impl Followed {
 }
 
 /// Tells `states` the addresses of their services, for as long as it is polled. Without anybody who says them there are none.
-pub(crate) async fn follow(
+pub(crate) async fn watch_services(
     states: Vec<Arc<UpstreamState>>,
     known: Option<watch::Receiver<ServiceAddresses>>,
 ) {
-    let mut followed = Vec::new();
+    let mut targets = Vec::new();
     for state in &states {
-        followed.extend(services(&state.config).map(|(target, service)| Followed {
+        targets.extend(service_targets(&state.config).map(|(target, service)| ServiceTarget {
             state: Arc::clone(state),
             target,
             service: service.to_owned(),
@@ -67,14 +67,14 @@ pub(crate) async fn follow(
         }));
     }
     let Some(mut known) = known else {
-        return followed
+        return targets
             .iter_mut()
-            .for_each(|one| one.look(&ServiceAddresses::new()));
+            .for_each(|one| one.update(&ServiceAddresses::new()));
     };
     loop {
         {
             let now = known.borrow_and_update();
-            followed.iter_mut().for_each(|one| one.look(&now));
+            targets.iter_mut().for_each(|one| one.update(&now));
         }
         // What was said last stays, should nobody say more.
         if known.changed().await.is_err() {

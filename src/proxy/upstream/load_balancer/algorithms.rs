@@ -10,42 +10,42 @@ use rand::{Rng, RngCore};
 pub(crate) struct RoundRobin {
     /// What each has saved up; unused while all weights are the same.
     credit: Vec<i64>,
-    turn: usize,
-    is_even: bool,
+    cursor: usize,
+    has_equal_weights: bool,
 }
 
 impl RoundRobin {
     /// Turns for `weights`. `offset` makes several of them start at different places.
     pub(crate) fn new(weights: &[u32], offset: usize) -> Self {
-        let mut turns = Self {
+        let mut round_robin = Self {
             credit: vec![0; weights.len()],
-            turn: offset,
-            is_even: is_even(weights),
+            cursor: offset,
+            has_equal_weights: is_even(weights),
         };
-        if !turns.is_even {
+        if !round_robin.has_equal_weights {
             for _ in 0..offset.checked_rem(weights.len()).unwrap_or(0) {
-                turns.next(weights, |_| true);
+                round_robin.next(weights, |_| true);
             }
         }
-        turns
+        round_robin
     }
 
     /// Turns for other `weights`; `former` says where each was before. Those that stay keep what they saved up.
-    pub(crate) fn renewed(&self, weights: &[u32], former: impl Fn(usize) -> Option<usize>) -> Self {
+    pub(crate) fn reweighted(&self, weights: &[u32], previous_index: impl Fn(usize) -> Option<usize>) -> Self {
         let credit = |index| {
-            let credit = former(index).and_then(|index| self.credit.get(index));
+            let credit = previous_index(index).and_then(|index| self.credit.get(index));
             credit.copied().unwrap_or(0)
         };
         Self {
             credit: (0..weights.len()).map(credit).collect(),
-            turn: self.turn,
-            is_even: is_even(weights),
+            cursor: self.cursor,
+            has_equal_weights: is_even(weights),
         }
     }
 
     /// The next of `weights` that fits.
     pub(crate) fn next(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
-        if self.is_even {
+        if self.has_equal_weights {
             self.next_even(weights, fits)
         } else {
             self.next_weighted(weights, fits)
@@ -53,11 +53,11 @@ impl RoundRobin {
     }
 
     fn next_even(&mut self, weights: &[u32], fits: impl Fn(usize) -> bool) -> Option<usize> {
-        let first = self.turn.checked_rem(weights.len())?;
+        let first = self.cursor.checked_rem(weights.len())?;
         let mut order = (first..weights.len()).chain(0..first);
         let next =
             order.find(|&index| weights.get(index).is_some_and(|weight| *weight > 0) && fits(index))?;
-        self.turn = next + 1;
+        self.cursor = next + 1;
         Some(next)
     }
 
@@ -82,7 +82,7 @@ impl RoundRobin {
 
 /// Of two endpoints drawn from `usable`, the one with the lesser load for its weight. Where neither fits, the
 /// least loaded of all that do.
-pub(crate) fn lesser_load(
+pub(crate) fn least_request(
     usable: &[usize],
     weights: &[u32],
     load: impl Fn(usize) -> u32,
@@ -90,12 +90,12 @@ pub(crate) fn lesser_load(
     rng: &mut impl RngCore,
 ) -> Option<usize> {
     let lighter = |a: usize, b: usize| {
-        let heaviness = |of: usize, other: usize| {
-            (u64::from(load(of)) + 1) * u64::from(weights.get(other).copied().unwrap_or(0))
+        let cost = |this: usize, other: usize| {
+            (u64::from(load(this)) + 1) * u64::from(weights.get(other).copied().unwrap_or(0))
         };
-        if heaviness(b, a) < heaviness(a, b) { b } else { a }
+        if cost(b, a) < cost(a, b) { b } else { a }
     };
-    let (a, b) = two_of(usable, rng)?;
+    let (a, b) = pick_two(usable, rng)?;
     match (fits(a), fits(b)) {
         (true, true) => Some(lighter(a, b)),
         (true, false) => Some(a),
@@ -109,7 +109,7 @@ pub(crate) fn lesser_load(
 }
 
 /// Two different ones of `usable`, or twice the only one.
-fn two_of(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> {
+fn pick_two(usable: &[usize], rng: &mut impl RngCore) -> Option<(usize, usize)> {
     match *usable {
         [] => None,
         [only] => Some((only, only)),
@@ -136,15 +136,15 @@ mod tests {
 
     use super::*;
 
-    fn order(turns: &mut RoundRobin, weights: &[u32], count: usize) -> Vec<usize> {
-        (0..count).filter_map(|_| turns.next(weights, |_| true)).collect()
+    fn order(round_robin: &mut RoundRobin, weights: &[u32], count: usize) -> Vec<usize> {
+        (0..count).filter_map(|_| round_robin.next(weights, |_| true)).collect()
     }
 
     #[test]
     fn heavy_endpoints_come_more_often_but_not_in_a_row() {
         let weights = [5, 1, 1];
-        let mut turns = RoundRobin::new(&weights, 0);
-        assert_eq!(order(&mut turns, &weights, 7), [0, 0, 1, 0, 2, 0, 0]);
+        let mut round_robin = RoundRobin::new(&weights, 0);
+        assert_eq!(order(&mut round_robin, &weights, 7), [0, 0, 1, 0, 2, 0, 0]);
     }
 
     #[test]
@@ -159,12 +159,12 @@ mod tests {
     }
 
     #[test]
-    fn endpoints_that_stay_keep_what_they_saved_up() {
+    fn remaining_endpoints_keep_their_credit() {
         let weights = [3, 1];
-        let mut turns = RoundRobin::new(&weights, 0);
-        assert_eq!(order(&mut turns, &weights, 2), [0, 0]);
+        let mut round_robin = RoundRobin::new(&weights, 0);
+        assert_eq!(order(&mut round_robin, &weights, 2), [0, 0]);
         // The second is due; one that comes before it in the list does not set it back.
-        let mut renewed = turns.renewed(&[3, 3, 1], |index| index.checked_sub(1));
+        let mut renewed = round_robin.reweighted(&[3, 3, 1], |index| index.checked_sub(1));
         assert_eq!(renewed.next(&[3, 3, 1], |index| index > 0), Some(2));
     }
 
@@ -174,8 +174,8 @@ mod tests {
             weights in prop::collection::vec(0u32..9, 1..8), offset in 0usize..20
         ) {
             let total: u32 = weights.iter().sum();
-            let mut turns = RoundRobin::new(&weights, offset);
-            let rounds = order(&mut turns, &weights, total as usize * 3);
+            let mut round_robin = RoundRobin::new(&weights, offset);
+            let rounds = order(&mut round_robin, &weights, total as usize * 3);
             for (index, weight) in weights.iter().enumerate() {
                 let got = rounds.iter().filter(|picked| **picked == index).count();
                 prop_assert_eq!(got, *weight as usize * 3, "{}", index);
@@ -192,7 +192,7 @@ mod tests {
             let mut rng = SmallRng::seed_from_u64(seed);
             let picks = [
                 RoundRobin::new(&weights, 0).next(&weights, fits),
-                lesser_load(&usable, &weights, |_| 0, fits, &mut rng),
+                least_request(&usable, &weights, |_| 0, fits, &mut rng),
             ];
             for pick in picks {
                 prop_assert_eq!(pick.is_some(), any);
@@ -207,7 +207,7 @@ mod tests {
         let mut rng = SmallRng::seed_from_u64(7);
         let mut loads = [0_u32; 4];
         for _ in 0..8000 {
-            let index = lesser_load(&usable, &weights, |index| loads[index], |_| true, &mut rng).unwrap();
+            let index = least_request(&usable, &weights, |index| loads[index], |_| true, &mut rng).unwrap();
             loads[index] += 1;
         }
         // Of n balls the most loaded of n bins has about log log n more than its share; here each within 1 %.

@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use http::{HeaderMap, Uri, header};
 use weir_config::HashBy;
 use weir_config::request::path::{EscapedSlashes, normalize};
-use weir_core::FormText;
+use weir_core::FormEncoded;
 
-use super::ring_hash::hash_of;
+use super::ring_hash::hash_bytes;
 
 /// What requests may be sorted by.
-pub(crate) struct Sorted<'r> {
+pub(crate) struct HashInput<'r> {
     pub(crate) headers: &'r HeaderMap,
     pub(crate) uri: &'r Uri,
     pub(crate) client: IpAddr,
@@ -18,29 +18,29 @@ pub(crate) struct Sorted<'r> {
     pub(crate) consumer: Option<&'r str>,
 }
 
-impl Sorted<'_> {
+impl HashInput<'_> {
     /// The hash of what `by` names; `None` where the request does not have it.
     pub(crate) fn hash(&self, by: &HashBy) -> Option<u64> {
         match by {
             HashBy::Ip => Some(match self.client {
-                IpAddr::V4(ip) => hash_of(&ip.octets()),
-                IpAddr::V6(ip) => hash_of(&ip.octets()),
+                IpAddr::V4(ip) => hash_bytes(&ip.octets()),
+                IpAddr::V6(ip) => hash_bytes(&ip.octets()),
             }),
-            HashBy::Header(name) => self.headers.get(name).map(|value| hash_of(value.as_bytes())),
-            HashBy::Cookie(name) => cookie(self.headers, name.as_bytes()).map(hash_of),
+            HashBy::Header(name) => self.headers.get(name).map(|value| hash_bytes(value.as_bytes())),
+            HashBy::Cookie(name) => cookie(self.headers, name.as_bytes()).map(hash_bytes),
             HashBy::Path => {
                 let path = normalize(self.uri.path(), EscapedSlashes::Pass).ok()?;
-                Some(hash_of(path.as_bytes()))
+                Some(hash_bytes(path.as_bytes()))
             }
             HashBy::Query(name) => {
                 let values =
-                    FormText::parameters(self.uri.query()?, name).map(|value| value.bytes().collect());
+                    FormEncoded::parameters(self.uri.query()?, name).map(|value| value.bytes().collect());
                 let mut values: Vec<Vec<u8>> = values.collect();
                 // Their order says nothing.
                 values.sort_unstable();
-                (!values.is_empty()).then(|| hash_of(&values.join(&b',')))
+                (!values.is_empty()).then(|| hash_bytes(&values.join(&b',')))
             }
-            HashBy::Consumer => self.consumer.map(|name| hash_of(name.as_bytes())),
+            HashBy::Consumer => self.consumer.map(|name| hash_bytes(name.as_bytes())),
             HashBy::FirstOf(keys) => keys.iter().find_map(|key| self.hash(key)),
         }
     }

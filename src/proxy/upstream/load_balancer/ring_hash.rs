@@ -14,12 +14,12 @@ const POINTS_MAX: usize = 1 << 19;
 
 /// A circle of hashes.
 #[derive(Debug)]
-pub(crate) struct Ring {
+pub(crate) struct HashRing {
     /// Hash and endpoint, by rising hash.
     points: Box<[(u64, u32)]>,
 }
 
-impl Ring {
+impl HashRing {
     /// A ring of endpoints with these names and weights. An endpoint's points depend on its own name and weight
     /// only.
     pub(crate) fn new<'n>(endpoints: impl Iterator<Item = (&'n str, u32)> + Clone) -> Self {
@@ -46,7 +46,7 @@ impl Ring {
 }
 
 /// The hash of a key.
-pub(crate) fn hash_of(key: &[u8]) -> u64 {
+pub(crate) fn hash_bytes(key: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(key);
     hasher.finish()
@@ -67,13 +67,13 @@ mod tests {
 
     const KEYS: u64 = 4000;
 
-    fn ring(endpoints: &[(String, u32)]) -> Ring {
-        Ring::new(endpoints.iter().map(|(name, weight)| (name.as_str(), *weight)))
+    fn ring(endpoints: &[(String, u32)]) -> HashRing {
+        HashRing::new(endpoints.iter().map(|(name, weight)| (name.as_str(), *weight)))
     }
 
     fn owners(endpoints: &[(String, u32)]) -> Vec<&str> {
         let ring = ring(endpoints);
-        let owner = |key: u64| ring.walk(hash_of(&key.to_be_bytes())).next().unwrap();
+        let owner = |key: u64| ring.walk(hash_bytes(&key.to_be_bytes())).next().unwrap();
         (0..KEYS).map(|key| endpoints[owner(key)].0.as_str()).collect()
     }
 
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_walk_meets_every_endpoint() {
         let endpoints = named(&[1, 3, 1]);
-        let mut met: Vec<usize> = ring(&endpoints).walk(hash_of(b"x")).collect();
+        let mut met: Vec<usize> = ring(&endpoints).walk(hash_bytes(b"x")).collect();
         met.sort_unstable();
         met.dedup();
         assert_eq!(met, [0, 1, 2]);
@@ -126,6 +126,6 @@ mod tests {
     #[test]
     fn all_versions_hash_alike() {
         // SipHash-1-3 under the zero key, as another implementation has it: a change would move every key.
-        assert_eq!(hash_of(b""), 0xd1fb_a762_150c_532c);
+        assert_eq!(hash_bytes(b""), 0xd1fb_a762_150c_532c);
     }
 }

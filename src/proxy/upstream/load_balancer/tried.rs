@@ -9,12 +9,12 @@ use crate::upstream::pool::endpoint_pool::Pool;
 
 /// The failed endpoints of one request, without repetitions.
 #[derive(Default)]
-pub(crate) struct Tried {
+pub(crate) struct TriedEndpoints {
     pools: SmallVec<[Rc<Pool>; 3]>,
     has_unreachable: bool,
 }
 
-impl Tried {
+impl TriedEndpoints {
     pub(crate) fn add(&mut self, pool: &Rc<Pool>) {
         if !self.contains(pool) {
             self.pools.push(Rc::clone(pool));
@@ -41,9 +41,9 @@ impl Tried {
 
     /// Ends the ejection of an endpoint that served the request in place of an unreachable one.
     #[expect(clippy::disallowed_methods, reason = "reads the real clock")]
-    pub(crate) fn succeeded_at(&self, pool: &Pool) {
+    pub(crate) fn record_success(&self, pool: &Pool) {
         if self.has_unreachable {
-            pool.state.recovered(&pool.endpoint, Instant::now());
+            pool.state.readmit(&pool.endpoint, Instant::now());
         }
     }
 }

@@ -21,7 +21,7 @@ use weir_config::HealthConfig;
 use crate::runtime::executor::LocalExecutor;
 use crate::upstream::cluster::endpoint::Endpoint;
 use crate::upstream::cluster::state::UpstreamState;
-use crate::upstream::cluster::target::Speaks;
+use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::error::UpstreamError;
 use crate::upstream::pool::connect::dial;
 
@@ -42,20 +42,20 @@ enum CheckError {
 }
 
 /// Checks the endpoints of `state` for as long as it is polled.
-pub(crate) async fn keep_up(state: Arc<UpstreamState>) {
+pub(crate) async fn run(state: Arc<UpstreamState>) {
     let mut changes = state.changes();
     // By where an endpoint is in memory, which it keeps while it is here.
-    let mut watched: HashMap<*const Endpoint, (Arc<Endpoint>, JoinSet<()>)> = HashMap::new();
+    let mut tasks: HashMap<*const Endpoint, (Arc<Endpoint>, JoinSet<()>)> = HashMap::new();
     loop {
         let snapshot = state.snapshot();
-        let endpoints = snapshot.places.iter().map(|place| &place.endpoint);
-        let exist: HashSet<_> = endpoints.clone().map(Arc::as_ptr).collect();
+        let endpoints = snapshot.endpoints.iter().map(|place| &place.endpoint);
+        let current: HashSet<_> = endpoints.clone().map(Arc::as_ptr).collect();
         // A set that is dropped ends its checks.
-        watched.retain(|endpoint, _| exist.contains(endpoint));
+        tasks.retain(|endpoint, _| current.contains(endpoint));
         for endpoint in endpoints {
-            watched.entry(Arc::as_ptr(endpoint)).or_insert_with(|| {
+            tasks.entry(Arc::as_ptr(endpoint)).or_insert_with(|| {
                 let mut checks = JoinSet::new();
-                checks.spawn_local(watch(Arc::clone(&state), Arc::clone(endpoint)));
+                checks.spawn_local(check_periodically(Arc::clone(&state), Arc::clone(endpoint)));
                 (Arc::clone(endpoint), checks)
             });
         }
@@ -65,18 +65,18 @@ pub(crate) async fn keep_up(state: Arc<UpstreamState>) {
     }
 }
 
-async fn watch(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
+async fn check_periodically(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
     let Some(config) = &state.config.health else {
         return;
     };
     let mut rng = SmallRng::from_os_rng();
     loop {
-        let checked = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
-        let outcome = checked.unwrap_or(Err(CheckError::Timeout));
+        let result = tokio::time::timeout(config.timeout, check(&state, &endpoint, config)).await;
+        let outcome = result.unwrap_or(Err(CheckError::Timeout));
         // That says nothing of the server.
-        let is_ours = matches!(outcome, Err(CheckError::Connect(UpstreamError::Exhausted(_))));
+        let is_local_failure = matches!(outcome, Err(CheckError::Connect(UpstreamError::ResourcesExhausted(_))));
         let passed = outcome.is_ok();
-        if !is_ours && state.change(|endpoints| endpoints.checked(&endpoint, passed, Instant::now())) {
+        if !is_local_failure && state.update(|endpoints| endpoints.record_check(&endpoint, passed, Instant::now())) {
             let (upstream, endpoint) = (&state.config.name, &endpoint.name);
             match outcome {
                 Ok(()) => weir_telemetry::log::info!(upstream, endpoint, "endpoint is healthy"),
@@ -89,7 +89,7 @@ async fn watch(state: Arc<UpstreamState>, endpoint: Arc<Endpoint>) {
 }
 
 async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig) -> Result<(), CheckError> {
-    let (stream, speaks) = dial(state, endpoint.target, endpoint.address, None).await?;
+    let (stream, protocol) = dial(state, endpoint.target, endpoint.address, None).await?;
     let stream = TokioIo::new(stream);
     let mut request = Request::new(Empty::<Bytes>::new());
     request.headers_mut().insert(header::USER_AGENT, USER_AGENT);
@@ -98,11 +98,11 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
         request.headers_mut().insert(header::HOST, host);
     }
     let path: PathAndQuery = config.path.parse().unwrap_or(PathAndQuery::from_static("/"));
-    state.targets[endpoint.target].address_whole(&mut request, path, speaks);
+    state.targets[endpoint.target].prepare_exact(&mut request, path, protocol);
     // Ends the connection when the check does.
     let mut connections = JoinSet::new();
-    let response = match speaks {
-        Speaks::Http1 => {
+    let response = match protocol {
+        HttpVersion::Http1 => {
             // As servers speak it: a space before a colon and a folded field are mended (RFC 9112 §5.1, §5.2).
             let mut builder = http1::Builder::new();
             builder
@@ -112,7 +112,7 @@ async fn check(state: &UpstreamState, endpoint: &Endpoint, config: &HealthConfig
             connections.spawn_local(connection);
             sender.send_request(request).await?
         }
-        Speaks::Http2 => {
+        HttpVersion::Http2 => {
             let (mut sender, connection) = http2::handshake(LocalExecutor, stream).await?;
             connections.spawn_local(connection);
             sender.send_request(request).await?

@@ -14,25 +14,25 @@ use crate::telemetry::metrics::ProxyMetrics;
 use crate::upstream::Upstreams;
 use crate::upstream::cluster::state::UpstreamState;
 use crate::upstream::discovery::dns;
-use crate::upstream::discovery::services::{follow, services};
+use crate::upstream::discovery::services::{watch_services, service_targets};
 
 /// A running thread, which ends when this is dropped.
-pub(crate) struct Attendance {
+pub(crate) struct MaintenanceThread {
     _thread: BackgroundThread,
 }
 
-impl Attendance {
+impl MaintenanceThread {
     /// Starts to attend to `upstreams`; `None` when there is nothing to do.
     ///
     /// # Errors
     /// When a thread cannot be made.
     pub(crate) fn start(upstreams: &Arc<Upstreams>, metrics: &Arc<ProxyMetrics>) -> io::Result<Option<Self>> {
-        let needs_it = |state: &Arc<UpstreamState>| {
-            let has_names = dns::names(&state.config).next().is_some();
-            let has_services = services(&state.config).next().is_some();
-            has_names || has_services || state.config.health.is_some() || state.has_files()
+        let needs_thread = |state: &Arc<UpstreamState>| {
+            let has_names = dns::dns_targets(&state.config).next().is_some();
+            let has_services = service_targets(&state.config).next().is_some();
+            has_names || has_services || state.config.health.is_some() || state.has_tls_files()
         };
-        if !upstreams.states().iter().any(needs_it) {
+        if !upstreams.states().iter().any(needs_thread) {
             return Ok(None);
         }
 
@@ -49,24 +49,24 @@ impl Attendance {
 fn spawn_tasks(upstreams: &Upstreams, metrics: &Arc<ProxyMetrics>) {
     let servers = NameServers::new(&upstreams.dns.servers, None);
     let servers = Rc::new(RefCell::new(servers));
-    let said = upstreams.services.get().cloned();
-    tokio::task::spawn_local(follow(upstreams.states().to_vec(), said));
+    let services = upstreams.services.get().cloned();
+    tokio::task::spawn_local(watch_services(upstreams.states().to_vec(), services));
     for state in upstreams.states() {
-        for (target, name) in dns::names(&state.config) {
-            let keep_up = dns::keep_up(
+        for (target, name) in dns::dns_targets(&state.config) {
+            let task = dns::resolve_loop(
                 Rc::clone(&servers),
                 Arc::clone(state),
                 target,
                 name.to_owned(),
                 upstreams.dns.clone(),
             );
-            tokio::task::spawn_local(keep_up);
+            tokio::task::spawn_local(task);
         }
         if state.config.health.is_some() {
-            tokio::task::spawn_local(health_check::keep_up(Arc::clone(state)));
+            tokio::task::spawn_local(health_check::run(Arc::clone(state)));
         }
-        if state.has_files() {
-            tokio::task::spawn_local(tls_reload::follow(Arc::clone(state), Arc::clone(metrics)));
+        if state.has_tls_files() {
+            tokio::task::spawn_local(tls_reload::run(Arc::clone(state), Arc::clone(metrics)));
         }
     }
     // Ends with an error when the sender is dropped, which is all that it does.

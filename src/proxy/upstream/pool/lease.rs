@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 
 use tokio::task::spawn_local;
 
-use super::pinned::Personal;
-use crate::protocol::body::Progress;
+use super::pinned::PinnedConnection;
+use crate::protocol::body::BodyProgress;
 use crate::telemetry::metrics::UpstreamFailure;
-use crate::upstream::client::body_timeout::Watch;
-use crate::upstream::client::http1::{FarEnd, Line};
+use crate::upstream::client::body_timeout::BodyTimer;
+use crate::upstream::client::http1::{TunnelStream, Http1Connection};
 use crate::upstream::client::http2;
-use crate::upstream::client::http2::multiplexed::Multiplexed;
+use crate::upstream::client::http2::multiplexed::Http2Connection;
 use crate::upstream::client::late_upload::LateUpload;
-use crate::upstream::cluster::target::Speaks;
+use crate::upstream::cluster::target::HttpVersion;
 use crate::upstream::pool::endpoint_pool::Pool;
 
 /// A connection lent to one request. Dropping it closes the connection, unless others share it.
@@ -31,29 +31,29 @@ pub(crate) struct Lease {
     /// The longest pause in the body of the response.
     pub(crate) idle_timeout: Duration,
     /// The request is in flight until this is dropped.
-    pub(crate) carries_request: bool,
+    pub(crate) counts_in_flight: bool,
     /// How far the body of the request has come, if it has one.
-    pub(crate) request: Option<Rc<Progress>>,
+    pub(crate) upload_progress: Option<Rc<BodyProgress>>,
     /// The server has answered in HTTP/1.0, which has no way to send a body whose
     /// length is not known.
-    pub(crate) is_last: bool,
+    pub(crate) must_close: bool,
     /// The response is a redirect or an error, so the server may not want the rest of the request.
     pub(crate) is_rejected: bool,
     /// How long the server keeps the connection without a request, if it says so.
     pub(crate) keep_alive: Option<Duration>,
     /// Whose it is from now on: somebody has signed in on it.
-    pub(crate) owner: Option<Rc<Personal>>,
+    pub(crate) pin: Option<Rc<PinnedConnection>>,
 }
 
 /// The leased connection, by protocol.
 pub(crate) enum Connection {
-    Http1(Line),
-    Http2(Rc<Multiplexed>, http2::Upload),
+    Http1(Http1Connection),
+    Http2(Rc<Http2Connection>, http2::UploadTask),
 }
 
 impl Lease {
     pub(super) fn new(pool: &Rc<Pool>, connection: Connection, is_reused: bool) -> Self {
-        if pool.counts_load() {
+        if pool.tracks_load() {
             pool.endpoint.in_flight.fetch_add(1, Relaxed);
         }
         Self {
@@ -61,26 +61,26 @@ impl Lease {
             is_reused,
             deadline: None,
             idle_timeout: pool.state.config.idle_timeout,
-            carries_request: false,
-            request: None,
-            is_last: false,
+            counts_in_flight: false,
+            upload_progress: None,
+            must_close: false,
             is_rejected: false,
             keep_alive: None,
-            owner: None,
+            pin: None,
             pool: Rc::clone(pool),
         }
     }
 
-    /// A connection on which `owner` has signed in before.
-    pub(crate) fn personal(pool: &Rc<Pool>, line: Line, owner: &Rc<Personal>) -> Self {
+    /// A connection on which `pin` has signed in before.
+    pub(crate) fn pinned(pool: &Rc<Pool>, line: Http1Connection, pin: &Rc<PinnedConnection>) -> Self {
         let mut lease = Self::new(pool, Connection::Http1(line), true);
-        lease.owner = Some(Rc::clone(owner));
+        lease.pin = Some(Rc::clone(pin));
         lease
     }
 
-    pub(super) fn shared(pool: &Rc<Pool>, connection: &Rc<Multiplexed>, is_reused: bool) -> Self {
-        connection.in_use.set(connection.in_use.get() + 1);
-        let connection = Connection::Http2(Rc::clone(connection), http2::Upload::default());
+    pub(super) fn shared(pool: &Rc<Pool>, connection: &Rc<Http2Connection>, is_reused: bool) -> Self {
+        connection.active_streams.set(connection.active_streams.get() + 1);
+        let connection = Connection::Http2(Rc::clone(connection), http2::UploadTask::default());
         Self::new(pool, connection, is_reused)
     }
 
@@ -88,15 +88,15 @@ impl Lease {
         &self.pool
     }
 
-    pub(crate) fn speaks(&self) -> Speaks {
+    pub(crate) fn protocol(&self) -> HttpVersion {
         match self.connection {
-            Some(Connection::Http2(..)) => Speaks::Http2,
-            _ => Speaks::Http1,
+            Some(Connection::Http2(..)) => HttpVersion::Http2,
+            _ => HttpVersion::Http1,
         }
     }
 
     /// By which requests are sent.
-    pub(crate) fn by(&self) -> &Connection {
+    pub(crate) fn connection(&self) -> &Connection {
         self.connection
             .as_ref()
             .expect("only giving it back takes it away")
@@ -104,7 +104,7 @@ impl Lease {
 
     /// Whether the request body is still being sent.
     pub(crate) fn is_uploading(&self) -> bool {
-        match self.by() {
+        match self.connection() {
             Connection::Http1(line) => !line.is_ready(),
             Connection::Http2(_, upload) => upload.is_running(),
         }
@@ -112,8 +112,8 @@ impl Lease {
 
     /// Reports that the response has been read to its end. The connection is returned once the request has ended too.
     pub(crate) fn release(mut self) {
-        let Some(progress) = self.request.take().filter(|_| self.is_uploading()) else {
-            return self.give_back();
+        let Some(progress) = self.upload_progress.take().filter(|_| self.is_uploading()) else {
+            return self.return_to_pool();
         };
         let upload = LateUpload {
             progress,
@@ -121,36 +121,36 @@ impl Lease {
             idle_timeout: self.pool.state.config.idle_timeout,
             deadline: self.deadline,
         };
-        if self.owner.is_some()
-            && let Connection::Http1(line) = self.by()
+        if self.pin.is_some()
+            && let Connection::Http1(line) = self.connection()
         {
             // The client's next request must find its pinned connection, and waits for the upload there.
             spawn_local(line.supervise(upload));
-            return self.give_back();
+            return self.return_to_pool();
         }
         spawn_local(async move {
-            let has_ended = match self.by() {
+            let has_ended = match self.connection() {
                 Connection::Http1(line) => line.supervise(upload).await,
-                Connection::Http2(_, task) => upload.supervise(task.ended()).await,
+                Connection::Http2(_, task) => upload.supervise(task.wait()).await,
             };
             if has_ended {
-                self.give_back();
+                self.return_to_pool();
             }
         });
     }
 
-    fn give_back(mut self) {
-        let is_last = self.is_last;
-        if let Some(Connection::Http1(line)) = self.connection.take_if(|it| it.is_http1() && !is_last) {
-            match self.owner.take() {
-                Some(owner) => owner.keep(&self.pool, line),
+    fn return_to_pool(mut self) {
+        let must_close = self.must_close;
+        if let Some(Connection::Http1(line)) = self.connection.take_if(|it| it.is_http1() && !must_close) {
+            match self.pin.take() {
+                Some(pin) => pin.store(&self.pool, line),
                 None => self.pool.release(line, self.keep_alive),
             }
         }
     }
 
     /// The server's end of the connection, which has switched protocols; `None` where it cannot have, or is closed.
-    pub(crate) fn into_tunnel(mut self) -> Option<FarEnd> {
+    pub(crate) fn into_tunnel(mut self) -> Option<TunnelStream> {
         match self.connection.take_if(|it| it.is_http1()) {
             Some(Connection::Http1(line)) => line.into_tunnel(),
             _ => None,
@@ -158,8 +158,8 @@ impl Lease {
     }
 
     /// How far the body of the request has come, if it has one.
-    pub(crate) fn request(&self) -> Option<&Progress> {
-        self.request.as_deref()
+    pub(crate) fn upload_progress(&self) -> Option<&BodyProgress> {
+        self.upload_progress.as_deref()
     }
 
     /// Whether no byte of the request had reached the server when it responded or ended the connection.
@@ -168,25 +168,25 @@ impl Lease {
     }
 
     /// Notes that the server takes no further requests over this connection.
-    pub(crate) fn leave(&self) {
+    pub(crate) fn mark_draining(&self) {
         if let Some(Connection::Http2(connection, _)) = &self.connection {
-            connection.is_leaving.set(true);
+            connection.has_goaway.set(true);
         }
     }
 
     /// Notes that the server broke off a response.
-    pub(crate) fn failed(&self) {
-        self.pool.failed();
+    pub(crate) fn record_failure(&self) {
+        self.pool.record_failure();
     }
 
     /// Counts a response that did not come to its end, whoever is to blame.
-    pub(crate) fn count(&self, failure: UpstreamFailure) {
-        self.pool.slot().failed(failure);
+    pub(crate) fn count_failure(&self, failure: UpstreamFailure) {
+        self.pool.slot().record_failure(failure);
     }
 
     /// Watches over the body of the response.
-    pub(crate) fn watch(&self) -> Watch {
-        Watch::new(self.idle_timeout, self.deadline)
+    pub(crate) fn body_timer(&self) -> BodyTimer {
+        BodyTimer::new(self.idle_timeout, self.deadline)
     }
 }
 
@@ -199,18 +199,18 @@ impl Connection {
 impl Drop for Lease {
     fn drop(&mut self) {
         let pool = &self.pool;
-        pool.slot().in_flight.sub(u64::from(self.carries_request));
-        if pool.counts_load() {
+        pool.slot().in_flight.sub(u64::from(self.counts_in_flight));
+        if pool.tracks_load() {
             pool.endpoint.in_flight.fetch_sub(1, Relaxed);
         }
         if let Some(Connection::Http2(connection, _)) = self.connection.take() {
-            connection.in_use.set(connection.in_use.get() - 1);
-            connection.idle_since.set(pool.ticks.now());
-            let longest = pool.state.config.idle_connection_timeout;
+            connection.active_streams.set(connection.active_streams.get() - 1);
+            connection.idle_since_tick.set(pool.ticks.now());
+            let idle_max = pool.state.config.idle_connection_timeout;
             connection
-                .idle_until
-                .set(longest.map(|longest| Instant::now() + longest));
-            pool.queue.room_for_one();
+                .idle_deadline
+                .set(idle_max.map(|idle_max| Instant::now() + idle_max));
+            pool.queue.wake_one();
         }
     }
 }

@@ -11,8 +11,8 @@ use http::{HeaderMap, HeaderName, header};
 
 use super::endpoint_pool::Pool;
 use super::lease::Lease;
-use crate::protocol::headers::hop_by_hop::has;
-use crate::upstream::client::http1::Line;
+use crate::protocol::headers::hop_by_hop::has_header;
+use crate::upstream::client::http1::Http1Connection;
 use crate::upstream::cluster::state::UpstreamState;
 
 /// The schemes that authenticate connections.
@@ -20,43 +20,43 @@ const SCHEMES: [&str; 2] = ["NTLM", "Negotiate"];
 
 /// The upstream connection of one client connection, while no request is under way on it.
 #[derive(Default)]
-pub(crate) struct Personal {
-    kept: RefCell<Option<(Rc<Pool>, Line)>>,
+pub(crate) struct PinnedConnection {
+    idle: RefCell<Option<(Rc<Pool>, Http1Connection)>>,
 }
 
-impl Personal {
+impl PinnedConnection {
     /// Keeps a connection for the client's next request. One that it had before is closed.
-    pub(crate) fn keep(&self, pool: &Rc<Pool>, line: Line) {
-        self.kept.replace(Some((Rc::clone(pool), line)));
+    pub(crate) fn store(&self, pool: &Rc<Pool>, line: Http1Connection) {
+        self.idle.replace(Some((Rc::clone(pool), line)));
     }
 
     /// The connection that the client has to the upstream of `state`, once its last exchange is over; `None` where there is none, or its
     /// server has closed it.
     pub(crate) async fn lease(self: &Rc<Self>, state: &Arc<UpstreamState>) -> Option<Lease> {
-        let is_there = |(pool, _): &mut (Rc<Pool>, Line)| pool.serves(state);
-        let (pool, line) = self.kept.borrow_mut().take_if(is_there)?;
-        let is_open = line.settled().await;
-        is_open.then(|| Lease::personal(&pool, line, self))
+        let is_match = |(pool, _): &mut (Rc<Pool>, Http1Connection)| pool.belongs_to(state);
+        let (pool, line) = self.idle.borrow_mut().take_if(is_match)?;
+        let is_open = line.wait_ready().await;
+        is_open.then(|| Lease::pinned(&pool, line, self))
     }
 
     /// Whether there is a connection, to any upstream.
-    pub(crate) fn is_kept(&self) -> bool {
-        self.kept.borrow().is_some()
+    pub(crate) fn is_present(&self) -> bool {
+        self.idle.borrow().is_some()
     }
 }
 
 /// Whether a request with `headers` signs its connection in.
-pub(crate) fn signs_in(headers: &HeaderMap) -> bool {
-    names_scheme(headers, &header::AUTHORIZATION)
+pub(crate) fn has_connection_auth(headers: &HeaderMap) -> bool {
+    has_scheme(headers, &header::AUTHORIZATION)
 }
 
 /// Whether a response with `headers` asks for that, or goes on with it.
-pub(crate) fn asks_to_sign_in(headers: &HeaderMap) -> bool {
-    names_scheme(headers, &header::WWW_AUTHENTICATE)
+pub(crate) fn requests_connection_auth(headers: &HeaderMap) -> bool {
+    has_scheme(headers, &header::WWW_AUTHENTICATE)
 }
 
-fn names_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
-    if !has(headers, field) {
+fn has_scheme(headers: &HeaderMap, field: &HeaderName) -> bool {
+    if !has_header(headers, field) {
         return false;
     }
     let scheme = |value: &[u8]| {

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant};
 
 use http::{Response, Version};
 
-use crate::protocol::body::{Progress, RequestBody};
+use crate::protocol::body::{BodyProgress, RequestBody};
 use crate::protocol::headers::hop_by_hop::keep_alive_timeout;
-use crate::upstream::client::message::{Content, Sent, Unanswered};
-use crate::upstream::error::{Loss, UpstreamError};
+use crate::upstream::client::message::{UpstreamBody, SendResult, SendError};
+use crate::upstream::error::{LossReason, UpstreamError};
 use crate::upstream::pool::lease::Lease;
 
 /// An upstream's response, and the connection that still carries its body.
-pub(crate) struct Answer {
-    pub(crate) response: Response<Content>,
+pub(crate) struct UpstreamResponse {
+    pub(crate) response: Response<UpstreamBody>,
     pub(crate) lease: Lease,
 }
 
@@ -24,31 +24,31 @@ pub(crate) struct Answer {
     clippy::large_enum_variant,
     reason = "a box would cost the common case an allocation"
 )]
-pub(crate) enum Exchanged {
-    Answered(Answer),
+pub(crate) enum AttemptResult {
+    Response(UpstreamResponse),
     /// Not a byte of it was written.
     Unsent(RequestBody),
     /// There is no response; whether the request was lost.
-    Failed(UpstreamError, Option<Loss>),
+    Failed(UpstreamError, Option<LossReason>),
 }
 
 /// How long to wait for the head of a response.
-pub(crate) struct Patience {
+pub(crate) struct ResponseTimer {
     /// `None`: for ever.
     pub(crate) timeout: Option<Duration>,
     pub(crate) started: Instant,
 }
 
-impl Patience {
+impl ResponseTimer {
     /// Waits for what comes of a request that is being `sent`, whose body has come as far as `progress` says.
     ///
     /// # Errors
     /// Nothing comes in time.
     pub(crate) async fn wait(
         &self,
-        mut sent: Pin<&mut impl Future<Output = Sent>>,
-        progress: Option<&Progress>,
-    ) -> Result<Sent, UpstreamError> {
+        mut sent: Pin<&mut impl Future<Output = SendResult>>,
+        progress: Option<&BodyProgress>,
+    ) -> Result<SendResult, UpstreamError> {
         let Some(timeout) = self.timeout else {
             return Ok(sent.await);
         };
@@ -58,10 +58,10 @@ impl Patience {
                 return Ok(sent);
             }
             // The upstream's time starts when it has the whole request; until then, it must only move.
-            let moved_at = progress.and_then(Progress::moved_at);
+            let moved_at = progress.and_then(BodyProgress::last_frame_at);
             match moved_at.map(|at| at + timeout) {
                 Some(later) if later > deadline => deadline = later,
-                _ if progress.is_some_and(Progress::waits_for_client) => {
+                _ if progress.is_some_and(BodyProgress::waits_for_client) => {
                     return Err(UpstreamError::ClientStalled);
                 }
                 _ => return Err(UpstreamError::ResponseTimeout),
@@ -70,47 +70,47 @@ impl Patience {
     }
 }
 
-impl Exchanged {
+impl AttemptResult {
     /// What came over `lease` of a request whose body has come as far as `progress` says.
     pub(crate) fn new(
-        waited: Result<Sent, UpstreamError>,
+        result: Result<SendResult, UpstreamError>,
         mut lease: Lease,
-        progress: Option<Rc<Progress>>,
+        progress: Option<Rc<BodyProgress>>,
     ) -> Self {
-        match waited {
+        match result {
             Ok(Ok(response)) => {
-                lease.request = progress;
-                lease.is_last = response.version() < Version::HTTP_11;
+                lease.upload_progress = progress;
+                lease.must_close = response.version() < Version::HTTP_11;
                 lease.is_rejected = response.status().as_u16() >= 300;
                 lease.keep_alive = keep_alive_timeout(response.headers());
-                Self::Answered(Answer { response, lease })
+                Self::Response(UpstreamResponse { response, lease })
             }
-            Ok(Err(error)) => Self::of_failure(error, &lease, progress.as_deref()),
+            Ok(Err(error)) => Self::from_failure(error, &lease, progress.as_deref()),
             Err(error) => Self::Failed(error, None),
         }
     }
 
     #[cold]
-    fn of_failure(unanswered: Unanswered, lease: &Lease, progress: Option<&Progress>) -> Self {
-        let fault = match unanswered {
-            Unanswered::Unsent(unsent) => return Self::Unsent(unsent),
-            Unanswered::Failed(fault) => fault,
+    fn from_failure(failure: SendError, lease: &Lease, progress: Option<&BodyProgress>) -> Self {
+        let fault = match failure {
+            SendError::Unsent(unsent) => return Self::Unsent(unsent),
+            SendError::Failed(fault) => fault,
         };
-        let is_undelivered = fault.is_end() && lease.is_undelivered();
-        let error = if progress.is_some_and(Progress::exceeded) {
+        let is_undelivered = fault.is_eof() && lease.is_undelivered();
+        let error = if progress.is_some_and(BodyProgress::is_too_large) {
             UpstreamError::BodyTooLarge
-        } else if progress.is_some_and(Progress::failed) {
+        } else if progress.is_some_and(BodyProgress::has_failed) {
             UpstreamError::ClientGone
-        } else if fault.is_violation() {
-            UpstreamError::Unusable
+        } else if fault.is_invalid_http() {
+            UpstreamError::InvalidResponse
         } else {
             UpstreamError::Broken(fault)
         };
-        let loss = Loss::of(&error);
-        if loss == Some(Loss::Unbegun) {
-            lease.leave();
+        let loss = LossReason::from_error(&error);
+        if loss == Some(LossReason::GoAway) {
+            lease.mark_draining();
         }
-        let loss = loss.map(|loss| if is_undelivered { Loss::Undelivered } else { loss });
+        let loss = loss.map(|loss| if is_undelivered { LossReason::Undelivered } else { loss });
         Self::Failed(error, loss)
     }
 }
@@ -126,26 +126,26 @@ mod tests {
 
     /// How many seconds a server has that never answers, when the only frame of the request's body goes out after
     /// `frame_at` seconds.
-    async fn patience(frame_at: u64) -> u64 {
+    async fn timeout_seconds(frame_at: u64) -> u64 {
         let begun = Instant::now();
-        let progress = Progress::default();
-        let patience = Patience {
+        let progress = BodyProgress::default();
+        let timeout_seconds = ResponseTimer {
             timeout: Some(Duration::from_secs(3)),
             started: begun.into_std(),
         };
         let upload = async {
             sleep(Duration::from_secs(frame_at)).await;
-            progress.note(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("hi"))))));
+            progress.record(&Poll::Ready(Some(Ok(Frame::data(Bytes::from("hi"))))));
         };
         let sent = pin!(std::future::pending());
-        let (waited, ()) = tokio::join!(patience.wait(sent, Some(&progress)), upload);
-        assert!(matches!(waited, Err(UpstreamError::ResponseTimeout)));
+        let (result, ()) = tokio::join!(timeout_seconds.wait(sent, Some(&progress)), upload);
+        assert!(matches!(result, Err(UpstreamError::ResponseTimeout)));
         begun.elapsed().as_secs()
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_server_has_its_time_from_the_last_of_the_request_and_no_more() {
-        assert_eq!(patience(0).await, 3);
-        assert_eq!(patience(2).await, 5);
+        assert_eq!(timeout_seconds(0).await, 3);
+        assert_eq!(timeout_seconds(2).await, 5);
     }
 }

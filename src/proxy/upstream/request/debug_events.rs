@@ -4,21 +4,21 @@ use std::fmt::Display;
 
 use weir_telemetry::log::{REQUEST_TARGET, debug, if_debug};
 
-use super::retry::Journey;
+use super::retry::ForwardParams;
 use crate::upstream::load_balancer::worker::Upstream;
 use crate::upstream::pool::endpoint_pool::Pool;
 
 /// Logs the endpoint of the next attempt, and whether its connection was used before.
 #[inline]
-pub(crate) fn selected(journey: &Journey<'_>, upstream: &Upstream, pool: &Pool, reused: bool) {
+pub(crate) fn selected(params: &ForwardParams<'_>, upstream: &Upstream, pool: &Pool, reused: bool) {
     if_debug(move || {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(journey),
+            request_id = id(params),
             upstream = upstream.state.config.name,
             endpoint = pool.endpoint.name,
             reused,
-            mirror = journey.is_mirror.then_some(true),
+            mirror = params.is_mirror.then_some(true),
             "endpoint selected"
         );
     });
@@ -26,14 +26,14 @@ pub(crate) fn selected(journey: &Journey<'_>, upstream: &Upstream, pool: &Pool, 
 
 /// Logs that the attempt on the endpoint of `pool` failed, and that another attempt follows.
 #[inline]
-pub(crate) fn retrying(journey: &Journey<'_>, pool: &Pool, reason: &dyn Display) {
+pub(crate) fn retrying(params: &ForwardParams<'_>, pool: &Pool, reason: &dyn Display) {
     if_debug(|| {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(journey),
+            request_id = id(params),
             endpoint = pool.endpoint.name,
             reason = reason.to_string(),
-            mirror = journey.is_mirror.then_some(true),
+            mirror = params.is_mirror.then_some(true),
             "retrying request"
         );
     });
@@ -41,18 +41,18 @@ pub(crate) fn retrying(journey: &Journey<'_>, pool: &Pool, reason: &dyn Display)
 
 /// Logs that the retry budget prevented a retry.
 #[inline]
-pub(crate) fn budget_exhausted(journey: &Journey<'_>) {
+pub(crate) fn budget_exhausted(params: &ForwardParams<'_>) {
     if_debug(move || {
         debug!(
             target: REQUEST_TARGET,
-            request_id = id(journey),
+            request_id = id(params),
             reason = "retry budget exhausted",
-            mirror = journey.is_mirror.then_some(true),
+            mirror = params.is_mirror.then_some(true),
             "not retrying request"
         );
     });
 }
 
-fn id<'r>(journey: &Journey<'r>) -> &'r str {
-    journey.request_id.to_str().unwrap_or_default()
+fn id<'r>(params: &ForwardParams<'r>) -> &'r str {
+    params.request_id.to_str().unwrap_or_default()
 }

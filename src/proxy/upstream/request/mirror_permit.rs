@@ -5,17 +5,17 @@ use std::rc::Rc;
 use crate::upstream::load_balancer::worker::Upstream;
 
 /// Most copies that one worker has under way to one upstream, so that one that hangs holds few bodies and connections.
-const UNDER_WAY_MAX: u32 = 100;
+const IN_FLIGHT_MAX: u32 = 100;
 
 /// A copy that is under way, until this is dropped.
-pub(crate) struct Copying(Rc<Upstream>);
+pub(crate) struct MirrorPermit(Rc<Upstream>);
 
-impl Copying {
+impl MirrorPermit {
     /// `None` while there are enough.
-    pub(crate) fn begin(upstream: &Rc<Upstream>) -> Option<Self> {
-        let others = upstream.copies.get();
-        (others < UNDER_WAY_MAX).then(|| {
-            upstream.copies.set(others + 1);
+    pub(crate) fn try_acquire(upstream: &Rc<Upstream>) -> Option<Self> {
+        let in_flight = upstream.mirrors_in_flight.get();
+        (in_flight < IN_FLIGHT_MAX).then(|| {
+            upstream.mirrors_in_flight.set(in_flight + 1);
             Self(Rc::clone(upstream))
         })
     }
@@ -31,8 +31,8 @@ impl Copying {
     }
 }
 
-impl Drop for Copying {
+impl Drop for MirrorPermit {
     fn drop(&mut self) {
-        self.0.copies.set(self.0.copies.get() - 1);
+        self.0.mirrors_in_flight.set(self.0.mirrors_in_flight.get() - 1);
     }
 }

@@ -4,17 +4,17 @@ use std::rc::Rc;
 
 use http::{Method, Request};
 
-use crate::protocol::body::{ClientBody, Kept, Progress, RequestBody};
+use crate::protocol::body::{ClientBody, ReplayBuffer, BodyProgress, RequestBody};
 
 /// A handle on a request body that is being sent.
-pub(crate) struct KeptBody(Option<(Rc<Kept<ClientBody>>, Rc<Progress>)>);
+pub(crate) struct RetryBody(Option<(Rc<ReplayBuffer<ClientBody>>, Rc<BodyProgress>)>);
 
-impl KeptBody {
+impl RetryBody {
     /// Returns `None` if `body` is not kept.
-    pub(crate) fn of(body: &RequestBody) -> Option<Self> {
+    pub(crate) fn new(body: &RequestBody) -> Option<Self> {
         match body {
             RequestBody::Empty => Some(Self(None)),
-            RequestBody::Replayed(replay, progress) => Some(Self(Some((replay.kept(), Rc::clone(progress))))),
+            RequestBody::Replayed(replay, progress) => Some(Self(Some((replay.buffer(), Rc::clone(progress))))),
             RequestBody::Streamed(..) => None,
         }
     }
@@ -22,14 +22,14 @@ impl KeptBody {
     /// Returns the body from its beginning, or `None` if it was too large to keep.
     pub(crate) fn into_body(self) -> Option<RequestBody> {
         match self.0 {
-            Some((kept, progress)) => Some(RequestBody::Replayed(kept.again()?, progress)),
+            Some((buffer, progress)) => Some(RequestBody::Replayed(buffer.replay()?, progress)),
             None => Some(RequestBody::Empty),
         }
     }
 }
 
 /// Copies `request` without its body.
-pub(crate) fn copy_of(request: &Request<RequestBody>) -> Request<RequestBody> {
+pub(crate) fn clone_head(request: &Request<RequestBody>) -> Request<RequestBody> {
     let mut head = Request::new(RequestBody::Empty);
     *head.method_mut() = request.method().clone();
     *head.uri_mut() = request.uri().clone();

@@ -23,22 +23,22 @@ use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Body as _;
 use weir_config::{UpstreamConfig, UpstreamProtocol};
 
-use super::attempt::{Answer, Exchanged, Patience};
+use super::attempt::{UpstreamResponse, AttemptResult, ResponseTimer};
 use super::debug_events;
-use super::replay::{KeptBody, copy_of, is_idempotent};
-use crate::protocol::body::{Progress, RequestBody};
-use crate::protocol::headers::hop_by_hop::{has, says_close};
+use super::replay::{RetryBody, clone_head, is_idempotent};
+use crate::protocol::body::{BodyProgress, RequestBody};
+use crate::protocol::headers::hop_by_hop::{has_header, has_connection_close};
 use crate::runtime::deferred::{Deferred, boxed, done, later};
 use crate::telemetry::metrics::Shard;
-use crate::upstream::client::message::{Manner, Sent};
+use crate::upstream::client::message::{SendOptions, SendResult};
 use crate::upstream::cluster::retry_budget::RetryPermit;
-use crate::upstream::cluster::target::Speaks;
-use crate::upstream::error::{Loss, UpstreamError};
-use crate::upstream::load_balancer::tried::Tried;
-use crate::upstream::load_balancer::worker::{Upstream, Wish};
-use crate::upstream::pool::endpoint_pool::{Pool, Reserved, Ticket};
+use crate::upstream::cluster::target::HttpVersion;
+use crate::upstream::error::{LossReason, UpstreamError};
+use crate::upstream::load_balancer::tried::TriedEndpoints;
+use crate::upstream::load_balancer::worker::{Upstream, ConnectionRequest};
+use crate::upstream::pool::endpoint_pool::{Pool, Checkout, ConnectPermit};
 use crate::upstream::pool::lease::{Connection, Lease};
-use crate::upstream::pool::pinned::{Personal, asks_to_sign_in, signs_in};
+use crate::upstream::pool::pinned::{PinnedConnection, requests_connection_auth, has_connection_auth};
 use crate::upstream::timeouts::Timeouts;
 
 /// The maximum delay before the first retry, which doubles with each retry. The actual delay is random between zero and the
@@ -46,7 +46,7 @@ use crate::upstream::timeouts::Timeouts;
 const BACKOFF: Duration = Duration::from_millis(25);
 
 /// The parameters for forwarding a request.
-pub(crate) struct Journey<'r> {
+pub(crate) struct ForwardParams<'r> {
     /// The ID of the client's request, for debug events.
     pub(crate) request_id: &'r HeaderValue,
     /// Whether this is a mirrored copy of the client's request.
@@ -57,97 +57,97 @@ pub(crate) struct Journey<'r> {
     pub(crate) hash: Option<u64>,
     pub(crate) shard: &'r Shard,
     /// The upstream connection that is pinned to the client, if any.
-    pub(crate) personal: &'r Rc<Personal>,
+    pub(crate) pinned: &'r Rc<PinnedConnection>,
     /// The time at which forwarding began.
     pub(crate) started: Instant,
     pub(crate) timeouts: Timeouts,
-    pub(crate) manner: Manner,
+    pub(crate) options: SendOptions,
 }
 
 /// A request, and the state of its tries on the endpoints of an upstream.
 ///
 /// It owns the request to keep the futures below small, because each is copied as a whole before it runs.
-pub(crate) struct Tries<'r> {
+pub(crate) struct Attempts<'r> {
     upstream: &'r Upstream,
-    journey: Journey<'r>,
+    params: ForwardParams<'r>,
     /// Each try takes its body, and leaves the headers.
     request: Request<RequestBody>,
     /// Whether the client sent a Host. Otherwise each endpoint adds its own.
     has_host: bool,
     /// The body of the current try, if it may be sent again.
-    kept: Option<KeptBody>,
+    retry_body: Option<RetryBody>,
     is_idempotent: bool,
     /// Tries that remain, the next one included.
-    left: u32,
+    remaining: u32,
     /// The number of retries so far, excluding those of connection attempts.
     retries: u32,
-    tried: Tried,
+    tried: TriedEndpoints,
     /// Whether a closed pooled connection was replaced. All further tries then need a new connection.
-    is_fresh: bool,
+    needs_new_conn: bool,
     /// The required HTTP version, if any.
-    speaks: Option<Speaks>,
+    protocol: Option<HttpVersion>,
     /// Whether the request authenticates its connection, which no other client may use afterward.
-    signs_in: bool,
+    authenticates: bool,
     /// The budget permit for the current retry.
     permit: Option<RetryPermit<'r>>,
     /// Whether the response has taken over the request's in-flight count.
-    has_answered: bool,
+    has_response: bool,
 }
 
-impl Drop for Tries<'_> {
+impl Drop for Attempts<'_> {
     fn drop(&mut self) {
-        let slot = self.upstream.slot();
-        slot.in_flight.sub(u64::from(!self.has_answered));
+        let slot = self.upstream.counters();
+        slot.in_flight.sub(u64::from(!self.has_response));
     }
 }
 
 /// The result of a try: the final result of the request, or the delay before the next try.
-type Next = ControlFlow<Result<Answer, UpstreamError>, Duration>;
+type NextStep = ControlFlow<Result<UpstreamResponse, UpstreamError>, Duration>;
 
-impl<'r> Tries<'r> {
+impl<'r> Attempts<'r> {
     /// Counts `request` as in flight to `upstream` from now on.
     pub(crate) fn new(
         upstream: &'r Upstream,
-        journey: Journey<'r>,
+        params: ForwardParams<'r>,
         mut request: Request<RequestBody>,
     ) -> Self {
-        upstream.slot().in_flight.add(1);
+        upstream.counters().in_flight.add(1);
         let config = &upstream.state.config;
         let is_idempotent = is_idempotent(request.method());
-        if is_idempotent && retries_responses(config) && !journey.manner.is_memory_short {
-            request.body_mut().keep(config.retries.body_bytes_max);
+        if is_idempotent && retries_responses(config) && !params.options.is_memory_low {
+            request.body_mut().enable_replay(config.retries.body_bytes_max);
         }
         // HTTP/2 has no upgrades (RFC 9113 §8.6).
-        let is_upgrade = has(request.headers(), &header::UPGRADE);
+        let is_upgrade = has_header(request.headers(), &header::UPGRADE);
         // It has no connection-based authentication either.
-        let signs_in = signs_in(request.headers());
+        let authenticates = has_connection_auth(request.headers());
         let is_auto_protocol = config.protocol == UpstreamProtocol::Auto;
         Self {
             upstream,
-            journey,
+            params,
             is_idempotent,
-            has_host: has(request.headers(), &header::HOST),
+            has_host: has_header(request.headers(), &header::HOST),
             request,
-            kept: None,
-            left: config.retries.tries,
+            retry_body: None,
+            remaining: config.retries.tries,
             retries: 0,
-            tried: Tried::default(),
-            is_fresh: false,
-            speaks: ((is_upgrade || signs_in) && is_auto_protocol).then_some(Speaks::Http1),
-            signs_in,
+            tried: TriedEndpoints::default(),
+            needs_new_conn: false,
+            protocol: ((is_upgrade || authenticates) && is_auto_protocol).then_some(HttpVersion::Http1),
+            authenticates,
             permit: None,
-            has_answered: false,
+            has_response: false,
         }
     }
 
     /// Returns the time at which the request was ready to be sent.
     pub(crate) fn started(&self) -> Instant {
-        self.journey.started
+        self.params.started
     }
 
     /// Records the cause of the failure for operators.
-    pub(crate) fn note_failure(&self, error: &UpstreamError) {
-        self.upstream.note_failure(error);
+    pub(crate) fn record_failure(&self, error: &UpstreamError) {
+        self.upstream.record_failure(error);
     }
 
     fn config(&self) -> &'r UpstreamConfig {
@@ -158,39 +158,39 @@ impl<'r> Tries<'r> {
     ///
     /// # Errors
     /// [`UpstreamError`] if no endpoint responded in time.
-    pub(crate) async fn answer(&mut self) -> Result<Answer, UpstreamError> {
-        let Some(timeout) = self.journey.timeouts.total else {
+    pub(crate) async fn response(&mut self) -> Result<UpstreamResponse, UpstreamError> {
+        let Some(timeout) = self.params.timeouts.total else {
             return self.run().await;
         };
-        let deadline = self.journey.started + timeout;
-        let answer = boxed(tokio::time::timeout_at(deadline.into(), self.run())).await;
-        let mut answer = answer.map_err(|_| UpstreamError::TotalTimeout)??;
-        answer.lease.deadline = Some(deadline);
-        Ok(answer)
+        let deadline = self.params.started + timeout;
+        let reply = boxed(tokio::time::timeout_at(deadline.into(), self.run())).await;
+        let mut reply = reply.map_err(|_| UpstreamError::TotalTimeout)??;
+        reply.lease.deadline = Some(deadline);
+        Ok(reply)
     }
 
-    async fn run(&mut self) -> Result<Answer, UpstreamError> {
-        let mut now = self.journey.started;
+    async fn run(&mut self) -> Result<UpstreamResponse, UpstreamError> {
+        let mut now = self.params.started;
         loop {
-            self.left = self.left.saturating_sub(1);
+            self.remaining = self.remaining.saturating_sub(1);
             let Some(mut lease) = self.lease(&mut now).await? else {
                 continue;
             };
-            lease.idle_timeout = self.journey.timeouts.idle;
+            lease.idle_timeout = self.params.timeouts.idle;
             let progress = self.request.body().progress();
-            let patience = Patience {
-                timeout: self.journey.timeouts.response,
+            let timer = ResponseTimer {
+                timeout: self.params.timeouts.response,
                 started: now,
             };
             // The block keeps the response, which is large, out of the future.
             let pause = {
-                let waited = {
+                let outcome = {
                     let sent = pin!(self.send(&lease, now));
-                    patience.wait(sent, progress.as_deref()).await
+                    timer.wait(sent, progress.as_deref()).await
                 };
-                match self.after(waited, lease, progress) {
-                    Next::Break(result) => return result,
-                    Next::Continue(pause) => pause,
+                match self.next_step(outcome, lease, progress) {
+                    NextStep::Break(result) => return result,
+                    NextStep::Continue(pause) => pause,
                 }
             };
             if !pause.is_zero() {
@@ -202,26 +202,26 @@ impl<'r> Tries<'r> {
 
     /// Returns a connection to the next endpoint, or `None` if another endpoint must be tried.
     fn lease<'a>(&'a mut self, now: &'a mut Instant) -> Deferred<'a, Result<Option<Lease>, UpstreamError>> {
-        let is_pinned = self.journey.personal.is_kept() && !self.is_fresh;
-        let reserved = (!is_pinned).then(|| self.upstream.reserve_now(&self.wish(), *now));
+        let is_pinned = self.params.pinned.is_present() && !self.needs_new_conn;
+        let reserved = (!is_pinned).then(|| self.upstream.reserve_now(&self.connection_request(), *now));
         match reserved.flatten() {
-            Some(Reserved::Lease(lease)) => done(Ok(Some(self.selected(lease)))),
-            Some(Reserved::Ticket(ticket)) => later(self.connect(ticket, now)),
+            Some(Checkout::Lease(lease)) => done(Ok(Some(self.log_selected(lease)))),
+            Some(Checkout::Connect(permit)) => later(self.connect(permit, now)),
             None => later(self.wait_for_lease(is_pinned, now)),
         }
     }
 
-    fn wish(&self) -> Wish<'_> {
-        Wish {
-            hash: self.journey.hash,
+    fn connection_request(&self) -> ConnectionRequest<'_> {
+        ConnectionRequest {
+            hash: self.params.hash,
             tried: &self.tried,
-            is_fresh: self.is_fresh,
-            speaks: self.speaks,
+            needs_new: self.needs_new_conn,
+            version: self.protocol,
         }
     }
 
-    fn selected(&self, lease: Lease) -> Lease {
-        debug_events::selected(&self.journey, self.upstream, lease.pool(), lease.is_reused);
+    fn log_selected(&self, lease: Lease) -> Lease {
+        debug_events::selected(&self.params, self.upstream, lease.pool(), lease.is_reused);
         lease
     }
 
@@ -231,45 +231,45 @@ impl<'r> Tries<'r> {
         is_pinned: bool,
         now: &mut Instant,
     ) -> Result<Option<Lease>, UpstreamError> {
-        if is_pinned && let Some(lease) = self.journey.personal.lease(&self.upstream.state).await {
-            return Ok(Some(self.selected(lease)));
+        if is_pinned && let Some(lease) = self.params.pinned.lease(&self.upstream.state).await {
+            return Ok(Some(self.log_selected(lease)));
         }
-        let reserved = self.upstream.reserve(&self.wish(), now).await?;
+        let reserved = self.upstream.reserve(&self.connection_request(), now).await?;
         match reserved {
-            Reserved::Lease(lease) => Ok(Some(self.selected(lease))),
-            Reserved::Ticket(ticket) => boxed(self.connect(ticket, now)).await,
+            Checkout::Lease(lease) => Ok(Some(self.log_selected(lease))),
+            Checkout::Connect(permit) => boxed(self.connect(permit, now)).await,
         }
     }
 
-    async fn connect(&mut self, ticket: Ticket, now: &mut Instant) -> Result<Option<Lease>, UpstreamError> {
-        let pool = Rc::clone(&ticket.pool);
-        debug_events::selected(&self.journey, self.upstream, &pool, false);
-        match ticket.connect().await {
+    async fn connect(&mut self, permit: ConnectPermit, now: &mut Instant) -> Result<Option<Lease>, UpstreamError> {
+        let pool = Rc::clone(&permit.pool);
+        debug_events::selected(&self.params, self.upstream, &pool, false);
+        match permit.connect().await {
             Ok(lease) => {
-                self.journey.shard.upstream_connections.add(1);
+                self.params.shard.upstream_connections.add(1);
                 // The response timeout starts once the connection is established.
                 *now = Instant::now();
                 Ok(Some(lease))
             }
             // The endpoint may support only HTTP/2. The request is then sent without the upgrade, which any server may
             // ignore (RFC 9110 §7.8).
-            Err(error @ UpstreamError::TlsHandshake(_)) if self.speaks.take().is_some() => {
-                debug_events::retrying(&self.journey, &pool, &error);
-                self.left = self.left.saturating_add(1);
+            Err(error @ UpstreamError::TlsHandshake(_)) if self.protocol.take().is_some() => {
+                debug_events::retrying(&self.params, &pool, &error);
+                self.remaining = self.remaining.saturating_add(1);
                 *now = Instant::now();
                 Ok(None)
             }
             Err(error) => {
-                pool.failed();
+                pool.record_failure();
                 self.tried.add_unreachable(&pool);
                 let is_free = self
                     .upstream
-                    .is_free_to_go_on(&self.tried, &error, self.journey.started);
-                self.left += u32::from(is_free && self.config().retries.tries > 1);
-                if !error.is_of_connecting() || self.left == 0 {
+                    .is_free_attempt(&self.tried, &error, self.params.started);
+                self.remaining += u32::from(is_free && self.config().retries.tries > 1);
+                if !error.is_connect_failure() || self.remaining == 0 {
                     return Err(error);
                 }
-                debug_events::retrying(&self.journey, &pool, &error);
+                debug_events::retrying(&self.params, &pool, &error);
                 *now = Instant::now();
                 Ok(None)
             }
@@ -277,107 +277,107 @@ impl<'r> Tries<'r> {
     }
 
     /// Addresses the request to the endpoint of `lease`, sends it, and keeps the body for a retry.
-    fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = Sent> + use<> {
-        if (lease.speaks() == Speaks::Http2 || lease.is_reused) && !self.journey.manner.is_memory_short {
+    fn send(&mut self, lease: &Lease, now: Instant) -> impl Future<Output = SendResult> + use<> {
+        if (lease.protocol() == HttpVersion::Http2 || lease.is_reused) && !self.params.options.is_memory_low {
             let bytes_max = self.config().retries.body_bytes_max;
-            self.request.body_mut().keep(bytes_max);
+            self.request.body_mut().enable_replay(bytes_max);
         }
-        let kept = self
-            .should_keep_body(lease)
-            .then(|| KeptBody::of(self.request.body()));
-        self.kept = kept.flatten();
-        let (target, path, manner) = (lease.pool().target(), &self.journey.path, &self.journey.manner);
-        match lease.by() {
+        let retry_body = self
+            .should_buffer_body(lease)
+            .then(|| RetryBody::new(self.request.body()));
+        self.retry_body = retry_body.flatten();
+        let (target, path, options) = (lease.pool().target(), &self.params.path, &self.params.options);
+        match lease.connection() {
             Connection::Http1(line) => {
-                target.address(&mut self.request, path, Speaks::Http1);
+                target.prepare(&mut self.request, path, HttpVersion::Http1);
                 let body = std::mem::take(self.request.body_mut());
-                Either::Left(line.exchange(&self.request, body, manner))
+                Either::Left(line.exchange(&self.request, body, options))
             }
             Connection::Http2(connection, upload) => {
-                let mut request = copy_of(&self.request);
+                let mut request = clone_head(&self.request);
                 *request.body_mut() = std::mem::take(self.request.body_mut());
-                target.address(&mut request, path, Speaks::Http2);
-                Either::Right(boxed(connection.send(request, manner.hints.clone(), upload, now)))
+                target.prepare(&mut request, path, HttpVersion::Http2);
+                Either::Right(boxed(connection.send(request, options.hints.clone(), upload, now)))
             }
         }
     }
 
     /// Decides the next step from the result of a try.
-    fn after(
+    fn next_step(
         &mut self,
-        waited: Result<Sent, UpstreamError>,
+        outcome: Result<SendResult, UpstreamError>,
         lease: Lease,
-        progress: Option<Rc<Progress>>,
-    ) -> Next {
+        progress: Option<Rc<BodyProgress>>,
+    ) -> NextStep {
         let pool = Rc::clone(lease.pool());
         let is_reused = lease.is_reused;
-        let mut exchanged = Exchanged::new(waited, lease, progress);
-        if let Exchanged::Answered(Answer { response, lease }) = &mut exchanged {
-            let asks =
-                || response.status() == StatusCode::UNAUTHORIZED && asks_to_sign_in(response.headers());
-            if self.signs_in || asks() {
-                lease.owner = Some(Rc::clone(self.journey.personal));
+        let mut result = AttemptResult::new(outcome, lease, progress);
+        if let AttemptResult::Response(UpstreamResponse { response, lease }) = &mut result {
+            let is_challenge =
+                || response.status() == StatusCode::UNAUTHORIZED && requests_connection_auth(response.headers());
+            if self.authenticates || is_challenge() {
+                lease.pin = Some(Rc::clone(self.params.pinned));
             }
         }
-        match exchanged {
-            Exchanged::Answered(answer) if is_reused && is_idle_timeout(&answer) => {
-                self.after_idle_timeout(answer, &pool)
+        match result {
+            AttemptResult::Response(reply) if is_reused && is_idle_timeout(&reply) => {
+                self.on_idle_timeout(reply, &pool)
             }
-            Exchanged::Answered(answer) => self.after_answer(answer, &pool),
-            Exchanged::Unsent(unsent) => self.after_unsent(unsent, &pool),
-            Exchanged::Failed(error, loss) => self.after_failure((error, loss), is_reused, &pool),
+            AttemptResult::Response(reply) => self.on_response(reply, &pool),
+            AttemptResult::Unsent(unsent) => self.on_unsent(unsent, &pool),
+            AttemptResult::Failed(error, loss) => self.on_failure((error, loss), is_reused, &pool),
         }
     }
 
     /// Handles a 408 that may be the timeout of an idle connection (RFC 9110 §15.5.9). An application that has processed the
     /// request can send the same response.
     #[cold]
-    fn after_idle_timeout(&mut self, answer: Answer, pool: &Rc<Pool>) -> Next {
-        let is_safe = self.is_idempotent || answer.lease.is_undelivered();
-        if is_safe && !self.is_fresh && self.restore() && self.replace_connection(pool) {
-            debug_events::retrying(&self.journey, pool, &"idle connection timed out (408)");
-            return Next::Continue(Duration::ZERO);
+    fn on_idle_timeout(&mut self, reply: UpstreamResponse, pool: &Rc<Pool>) -> NextStep {
+        let is_safe = self.is_idempotent || reply.lease.is_undelivered();
+        if is_safe && !self.needs_new_conn && self.restore_body() && self.replace_connection(pool) {
+            debug_events::retrying(&self.params, pool, &"idle connection timed out (408)");
+            return NextStep::Continue(Duration::ZERO);
         }
-        self.after_answer(answer, pool)
+        self.on_response(reply, pool)
     }
 
-    fn after_answer(&mut self, mut answer: Answer, pool: &Rc<Pool>) -> Next {
-        let status = answer.response.status();
+    fn on_response(&mut self, mut reply: UpstreamResponse, pool: &Rc<Pool>) -> NextStep {
+        let status = reply.response.status();
         if self.config().ejection.statuses.contains(&status) {
-            pool.failed();
+            pool.record_failure();
         } else {
-            pool.endpoint.succeeded();
-            self.tried.succeeded_at(pool);
+            pool.endpoint.record_success();
+            self.tried.record_success(pool);
         }
-        // `restore` comes last, because it aborts an upload that is still in progress.
+        // `restore_body` comes last, because it aborts an upload that is still in progress.
         if self.is_idempotent
             && self.is_retry_status(status)
-            && self.kept.is_some()
+            && self.retry_body.is_some()
             && self.may_retry()
-            && self.restore()
+            && self.restore_body()
         {
-            debug_events::retrying(&self.journey, pool, &format_args!("status {}", status.as_u16()));
-            if answer.response.body().is_end_stream() && !answer.lease.is_uploading() {
-                answer.lease.release();
+            debug_events::retrying(&self.params, pool, &format_args!("status {}", status.as_u16()));
+            if reply.response.body().is_end_stream() && !reply.lease.is_uploading() {
+                reply.lease.release();
             }
-            return Next::Continue(self.retry(pool));
+            return NextStep::Continue(self.begin_retry(pool));
         }
-        self.upstream.state.streak.answered();
-        self.has_answered = true;
-        answer.lease.carries_request = true;
-        Next::Break(Ok(answer))
+        self.upstream.state.streak.record_success();
+        self.has_response = true;
+        reply.lease.counts_in_flight = true;
+        NextStep::Break(Ok(reply))
     }
 
     /// Handles a connection that closed before any byte of the request was sent.
     #[cold]
-    fn after_unsent(&mut self, body: RequestBody, pool: &Rc<Pool>) -> Next {
+    fn on_unsent(&mut self, body: RequestBody, pool: &Rc<Pool>) -> NextStep {
         if !self.replace_connection(pool) {
             let error = io::Error::from(io::ErrorKind::ConnectionReset);
-            return Next::Break(Err(UpstreamError::Connect(error)));
+            return NextStep::Break(Err(UpstreamError::Connect(error)));
         }
-        debug_events::retrying(&self.journey, pool, &"connection closed before sending");
+        debug_events::retrying(&self.params, pool, &"connection closed before sending");
         self.prepare_retry(body);
-        Next::Continue(Duration::ZERO)
+        NextStep::Continue(Duration::ZERO)
     }
 
     /// Restores the `body` of the request, and removes the Host that an endpoint has added.
@@ -389,53 +389,53 @@ impl<'r> Tries<'r> {
     }
 
     #[cold]
-    fn after_failure(
+    fn on_failure(
         &mut self,
-        (error, loss): (UpstreamError, Option<Loss>),
+        (error, loss): (UpstreamError, Option<LossReason>),
         is_reused: bool,
         pool: &Rc<Pool>,
-    ) -> Next {
+    ) -> NextStep {
         let (is_safe, is_free) = match loss {
-            Some(Loss::Unbegun | Loss::Undelivered) => (true, true),
-            Some(Loss::Refused) => (true, false),
-            Some(Loss::Unknown) => (self.is_idempotent, is_reused && !self.is_fresh),
+            Some(LossReason::GoAway | LossReason::Undelivered) => (true, true),
+            Some(LossReason::RefusedStream) => (true, false),
+            Some(LossReason::Unknown) => (self.is_idempotent, is_reused && !self.needs_new_conn),
             None => (false, false),
         };
         if error.failure().is_some() && !is_free {
-            pool.failed();
+            pool.record_failure();
         }
-        if is_safe && self.restore() {
+        if is_safe && self.restore_body() {
             if is_free && self.replace_connection(pool) {
-                debug_events::retrying(&self.journey, pool, &error);
-                return Next::Continue(Duration::ZERO);
+                debug_events::retrying(&self.params, pool, &error);
+                return NextStep::Continue(Duration::ZERO);
             }
             if self.config().retries.on_reset && self.may_retry() {
-                debug_events::retrying(&self.journey, pool, &error);
-                return Next::Continue(self.retry(pool));
+                debug_events::retrying(&self.params, pool, &error);
+                return NextStep::Continue(self.begin_retry(pool));
             }
         }
-        Next::Break(Err(error))
+        NextStep::Break(Err(error))
     }
 
     /// Restores the kept body for the next try. Returns false if there is none.
     #[cold]
-    fn restore(&mut self) -> bool {
-        let body = self.kept.take().and_then(KeptBody::into_body);
+    fn restore_body(&mut self) -> bool {
+        let body = self.retry_body.take().and_then(RetryBody::into_body);
         body.map(|body| self.prepare_retry(body)).is_some()
     }
 
     /// Returns whether to retry over a new connection, after that of `pool` closed before the server processed the request.
     /// The first replacement is not counted. Later ones have the same limit as failed connection attempts.
     fn replace_connection(&mut self, pool: &Rc<Pool>) -> bool {
-        if !self.is_fresh {
-            self.is_fresh = true;
-            self.left = self.left.saturating_add(1);
+        if !self.needs_new_conn {
+            self.needs_new_conn = true;
+            self.remaining = self.remaining.saturating_add(1);
             return true;
         }
-        if self.left > 0 {
+        if self.remaining > 0 {
             self.tried.add(pool);
         }
-        self.left > 0
+        self.remaining > 0
     }
 
     fn is_retry_status(&self, status: StatusCode) -> bool {
@@ -445,45 +445,45 @@ impl<'r> Tries<'r> {
     /// Whether there are tries left, and the budget allows one.
     #[cold]
     fn may_retry(&mut self) -> bool {
-        if self.left == 0 {
+        if self.remaining == 0 {
             return false;
         }
         let state = &self.upstream.state;
         if self.permit.is_none() {
-            self.permit = state.budget.take(state.in_flight());
+            self.permit = state.retry_budget.try_acquire(state.in_flight());
         }
         if self.permit.is_none() {
-            debug_events::budget_exhausted(&self.journey);
-            self.upstream.slot().retries_refused.add(1);
+            debug_events::budget_exhausted(&self.params);
+            self.upstream.counters().retries_denied.add(1);
         }
         self.permit.is_some()
     }
 
     /// Records that `pool` has failed. Returns the delay before the next try.
     #[cold]
-    fn retry(&mut self, pool: &Rc<Pool>) -> Duration {
-        self.upstream.slot().retries.add(1);
+    fn begin_retry(&mut self, pool: &Rc<Pool>) -> Duration {
+        self.upstream.counters().retries.add(1);
         self.tried.add(pool);
-        let longest = BACKOFF.saturating_mul(1 << self.retries.min(5));
+        let delay_max = BACKOFF.saturating_mul(1 << self.retries.min(5));
         self.retries += 1;
-        self.upstream.by_chance(longest)
+        self.upstream.jitter(delay_max)
     }
 
     /// Whether to keep the body for a retry over another connection than `lease`, because a retry may be both safe and
     /// allowed.
-    fn should_keep_body(&self, lease: &Lease) -> bool {
-        let has_retries = self.left > 0 && retries_responses(self.config());
+    fn should_buffer_body(&self, lease: &Lease) -> bool {
+        let has_retries = self.remaining > 0 && retries_responses(self.config());
         // An HTTP/2 server may report that it did not process a request, and an idle connection may have closed before the
         // request arrived.
-        let may_be_lost = lease.speaks() == Speaks::Http2 || lease.is_reused;
+        let may_be_lost = lease.protocol() == HttpVersion::Http2 || lease.is_reused;
         may_be_lost || self.is_idempotent && has_retries
     }
 }
 
 /// Whether a response has the form in which servers report that they close an idle connection.
-fn is_idle_timeout(Answer { response, lease }: &Answer) -> bool {
-    let waits_for_client = lease.request().is_some_and(Progress::waits_for_client);
-    response.status() == StatusCode::REQUEST_TIMEOUT && says_close(response.headers()) && !waits_for_client
+fn is_idle_timeout(UpstreamResponse { response, lease }: &UpstreamResponse) -> bool {
+    let waits_for_client = lease.upload_progress().is_some_and(BodyProgress::waits_for_client);
+    response.status() == StatusCode::REQUEST_TIMEOUT && has_connection_close(response.headers()) && !waits_for_client
 }
 
 fn retries_responses(config: &UpstreamConfig) -> bool {

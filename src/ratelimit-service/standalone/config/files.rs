@@ -14,12 +14,12 @@ use tokio::sync::mpsc;
 use weir_config::ConfigError;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{Loader, error, whole_file};
+use super::loader::{Loader, error, file_origin};
 use super::yaml::{self, BYTES_MAX};
 use crate::descriptors::tree::Tree;
-use crate::standalone::Update;
-use crate::standalone::environment::Files;
-use crate::standalone::state::{Standalone, off_thread};
+use crate::standalone::ConfigUpdate;
+use crate::standalone::environment::FileSettings;
+use crate::standalone::state::{Standalone, run_blocking};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -27,40 +27,40 @@ const ENTRIES_MAX: usize = 16_384;
 
 /// The directory at one moment.
 #[derive(Clone, PartialEq)]
-struct Snapshot {
+struct DirSnapshot {
     /// Changes when `RUNTIME_ROOT` is replaced: its target and its inode.
     root: Option<(PathBuf, u64)>,
-    files: Result<Contents, ConfigError>,
+    files: Result<ConfigFiles, ConfigError>,
 }
 
 #[derive(Clone, Default, PartialEq)]
-struct Contents {
+struct ConfigFiles {
     texts: BTreeMap<PathBuf, String>,
     /// Paths that contribute no rules, each with the reason.
     warnings: Vec<String>,
 }
 
 /// Sends the initial configuration and every change to `updates`.
-pub(crate) async fn follow(service: &Standalone, files: &Files, updates: mpsc::Sender<Update>) {
-    let (mut loaded, mut previous): (Option<Snapshot>, Option<Snapshot>) = (None, None);
+pub(crate) async fn watch(service: &Standalone, files: &FileSettings, updates: mpsc::Sender<ConfigUpdate>) {
+    let (mut loaded, mut previous): (Option<DirSnapshot>, Option<DirSnapshot>) = (None, None);
     loop {
         let settings = files.clone();
-        let current = off_thread(move || Snapshot::take(&settings)).await;
+        let current = run_blocking(move || DirSnapshot::take(&settings)).await;
         let is_changed = loaded.as_ref() != Some(&current);
-        let is_settled = loaded.is_none() || previous.as_ref() == Some(&current);
+        let is_stable = loaded.is_none() || previous.as_ref() == Some(&current);
         let is_unwatched = files.watch_root
             && service.tree.load().is_some()
             && loaded
                 .as_ref()
                 .is_some_and(|loaded| loaded.root == current.root && loaded.files.is_ok());
-        let is_ignored = is_changed && is_settled && is_unwatched;
+        let is_ignored = is_changed && is_stable && is_unwatched;
         service.problems.set(
             Problem::ChangeIgnored,
             is_ignored.then(|| files.directory.display().to_string()),
         );
-        if is_changed && is_settled && !is_unwatched {
+        if is_changed && is_stable && !is_unwatched {
             let (contents, merge_domains) = (current.files.clone(), service.environment.merge_domains);
-            let update = off_thread(move || load(&contents?, merge_domains)).await;
+            let update = run_blocking(move || load(&contents?, merge_domains)).await;
             if let Ok((_, warnings)) = &update {
                 service.problems.set(
                     Problem::IneffectiveKeys,
@@ -77,7 +77,7 @@ pub(crate) async fn follow(service: &Standalone, files: &Files, updates: mpsc::S
     }
 }
 
-fn load(files: &Contents, merge_domains: bool) -> Result<(Tree, Vec<String>), ConfigError> {
+fn load(files: &ConfigFiles, merge_domains: bool) -> Result<(Tree, Vec<String>), ConfigError> {
     let (mut loader, mut warnings) = (Loader::new(merge_domains), files.warnings.clone());
     for (path, text) in &files.texts {
         warnings.extend(yaml::load(&mut loader, &path.display().to_string(), text)?);
@@ -85,8 +85,8 @@ fn load(files: &Contents, merge_domains: bool) -> Result<(Tree, Vec<String>), Co
     Ok((loader.finish(), warnings))
 }
 
-impl Snapshot {
-    fn take(files: &Files) -> Self {
+impl DirSnapshot {
+    fn take(files: &FileSettings) -> Self {
         let inode = fs::symlink_metadata(&files.root).map(|metadata| metadata.ino());
         Self {
             root: fs::canonicalize(&files.root).ok().zip(inode.ok()),
@@ -96,8 +96,8 @@ impl Snapshot {
 }
 
 /// Reads every file once, however many symbolic links lead to it.
-fn read_directory(settings: &Files) -> Result<Contents, ConfigError> {
-    let (mut contents, mut seen, mut bytes) = (Contents::default(), HashSet::new(), 0);
+fn read_directory(settings: &FileSettings) -> Result<ConfigFiles, ConfigError> {
+    let (mut contents, mut seen, mut bytes) = (ConfigFiles::default(), HashSet::new(), 0);
     let mut pending = siblings(settings);
     let requires_directory = pending.is_empty();
     pending.push(settings.directory.clone());
@@ -136,7 +136,7 @@ fn read_directory(settings: &Files) -> Result<Contents, ConfigError> {
                 contents.warnings.push(format!("{}: {cause}", path.display()));
             }
             _ => {
-                let origin = whole_file(&path.display().to_string());
+                let origin = file_origin(&path.display().to_string());
                 return Err(error(&origin, format!("failed to read: {cause}")));
             }
         }
@@ -151,7 +151,7 @@ fn read_directory(settings: &Files) -> Result<Contents, ConfigError> {
 }
 
 /// Lists the configuration files and directories next to the main directory, in reverse order.
-fn siblings(settings: &Files) -> Vec<PathBuf> {
+fn siblings(settings: &FileSettings) -> Vec<PathBuf> {
     let Some((parent, prefix)) = &settings.siblings else {
         return Vec::new();
     };
@@ -192,7 +192,7 @@ fn list(directory: &Path, ignore_dotfiles: bool) -> io::Result<Vec<PathBuf>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::standalone::environment::{Environment, Source};
+    use crate::standalone::environment::{Environment, ConfigSource};
 
     /// Creates `files` below `RUNTIME_ROOT/app`, and returns those that are read, and the warnings.
     fn read(files: &str, watch_root: bool) -> Result<(String, usize), ConfigError> {
@@ -212,10 +212,10 @@ mod tests {
             ("RUNTIME_WATCH_ROOT", watch_root.to_string()),
         ];
         let environment = Environment::new(variables.map(|(name, value)| (name.to_owned(), value)));
-        let Source::Files(settings) = environment.unwrap().source else {
+        let ConfigSource::Files(settings) = environment.unwrap().source else {
             unreachable!()
         };
-        let Contents { texts, warnings } = read_directory(&settings)?;
+        let ConfigFiles { texts, warnings } = read_directory(&settings)?;
         Ok((texts.into_values().collect::<Vec<_>>().join(" "), warnings.len()))
     }
 

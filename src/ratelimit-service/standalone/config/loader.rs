@@ -9,7 +9,7 @@ use weir_config::{ConfigError, DomainConfig, Origin};
 use weir_core::{CountBy, Limit, Rule, WindowLimit};
 use weir_telemetry::log::truncated;
 
-use crate::descriptors::tree::{Amount, Descriptor, Duplicate, NodeId, Policy, Tree};
+use crate::descriptors::tree::{ConfiguredLimit, Descriptor, DuplicateError, NodeId, LimitPolicy, Tree};
 use crate::protocol::unit::Unit;
 use crate::validation::ENTRIES_MAX;
 
@@ -19,27 +19,27 @@ const DESCRIPTORS_MAX: usize = 1 << 20;
 const RULE_NAME_BYTES_MAX: usize = 512;
 
 /// A descriptor as it was written.
-pub(crate) struct Written<C> {
+pub(crate) struct RawDescriptor<C> {
     /// Has no policy yet.
     pub(crate) descriptor: Descriptor,
-    pub(crate) limit: Option<WrittenLimit>,
+    pub(crate) limit: Option<RawLimit>,
     /// Converted one level at a time, so that nothing recurses.
     pub(crate) children: Vec<C>,
 }
 
-pub(crate) struct WrittenLimit {
+pub(crate) struct RawLimit {
     pub(crate) unit: String,
     pub(crate) requests_per_unit: u32,
     pub(crate) unlimited: bool,
     /// Has no amount yet.
-    pub(crate) policy: Policy,
+    pub(crate) policy: LimitPolicy,
 }
 
 /// Collects domains.
 pub(crate) struct Loader {
     tree: Tree,
     merge_domains: bool,
-    descriptors: usize,
+    descriptor_count: usize,
 }
 
 impl Loader {
@@ -47,17 +47,17 @@ impl Loader {
         Self {
             tree: Tree::default(),
             merge_domains,
-            descriptors: 0,
+            descriptor_count: 0,
         }
     }
 
-    /// Adds the `descriptors` of `domain`, which `convert` decodes.
+    /// Adds the `descriptor_count` of `domain`, which `convert` decodes.
     pub(crate) fn add<C>(
         &mut self,
         origin: &Origin,
         domain: &str,
         descriptors: Vec<C>,
-        mut convert: impl FnMut(C) -> Result<Written<C>, String>,
+        mut convert: impl FnMut(C) -> Result<RawDescriptor<C>, String>,
     ) -> Result<(), ConfigError> {
         if domain.is_empty() {
             return Err(error(origin, "missing `domain`"));
@@ -70,7 +70,7 @@ impl Loader {
         let mut pending = vec![(self.tree.add_domain(domain), 1, descriptors)];
         while let Some((parent, depth, children)) = pending.pop() {
             for child in children {
-                let added = convert(child).and_then(|written| self.add_descriptor(parent, depth, written));
+                let added = convert(child).and_then(|raw| self.add_descriptor(parent, depth, raw));
                 let (id, children) = added.map_err(|problem| ConfigError {
                     key: rule_name(&self.tree.path(parent)),
                     ..error(origin, problem)
@@ -89,11 +89,11 @@ impl Loader {
         &mut self,
         parent: NodeId,
         depth: usize,
-        written: Written<C>,
+        raw: RawDescriptor<C>,
     ) -> Result<(NodeId, Vec<C>), String> {
-        let (mut descriptor, limit) = (written.descriptor, written.limit);
-        self.descriptors += 1;
-        if self.descriptors > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
+        let (mut descriptor, limit) = (raw.descriptor, raw.limit);
+        self.descriptor_count += 1;
+        if self.descriptor_count > DESCRIPTORS_MAX || depth > ENTRIES_MAX {
             return Err(format!(
                 "more than {DESCRIPTORS_MAX} descriptors or {ENTRIES_MAX} levels"
             ));
@@ -115,16 +115,16 @@ impl Loader {
         let id = self
             .tree
             .add(parent, descriptor)
-            .map_err(|Duplicate| invalid("defined twice"))?;
-        Ok((id, written.children))
+            .map_err(|DuplicateError| invalid("defined twice"))?;
+        Ok((id, raw.children))
     }
 
     fn policy(
         &mut self,
         parent: NodeId,
         descriptor: &Descriptor,
-        limit: WrittenLimit,
-    ) -> Result<Policy, String> {
+        limit: RawLimit,
+    ) -> Result<LimitPolicy, String> {
         let (unit, policy) = (limit.unit, limit.policy);
         if policy
             .replaces
@@ -135,7 +135,7 @@ impl Loader {
         }
         let hits = Limit::try_new(limit.requests_per_unit.into());
         let amount = match (limit.unlimited, Unit::from_name(&unit), hits) {
-            (true, None, _) => Amount::Unlimited,
+            (true, None, _) => ConfiguredLimit::Unlimited,
             (true, Some(_), _) => return Err("`unit` cannot be combined with `unlimited`".to_owned()),
             (false, None, _) => {
                 let unit = truncated(&unit);
@@ -143,7 +143,7 @@ impl Loader {
                     "invalid unit `{unit}`; use second, minute, hour, day, week, month or year"
                 ));
             }
-            (false, Some(unit), None) => Amount::Zero(unit.period()),
+            (false, Some(unit), None) => ConfiguredLimit::Zero(unit.period()),
             (false, Some(unit), Some(limit)) => {
                 let mut path = self.tree.path(parent);
                 path.push(descriptor);
@@ -153,7 +153,7 @@ impl Loader {
                 self.tree.add_rule(rule)
             }
         };
-        Ok(Policy { amount, ..policy })
+        Ok(LimitPolicy { limit: amount, ..policy })
     }
 }
 
@@ -185,10 +185,10 @@ pub(crate) fn error(origin: &Origin, problem: impl Into<String>) -> ConfigError 
 }
 
 /// A new configuration, or the reason why it was rejected.
-pub type Update = Result<Tree, ConfigError>;
+pub type ConfigUpdate = Result<Tree, ConfigError>;
 
 /// Returns the origin of an error that has no line in the file `name`.
-pub(super) fn whole_file(name: &str) -> Origin {
+pub(super) fn file_origin(name: &str) -> Origin {
     Origin::File {
         file: name.into(),
         line: 0,

@@ -15,14 +15,14 @@ use weir_config::{ConfigError, Origin};
 use weir_io::connector::Connector;
 use weir_telemetry::problem::ServiceProblem as Problem;
 
-use super::loader::{Loader, Written, WrittenLimit, error};
-use crate::descriptors::tree::{Descriptor, Policy};
+use super::loader::{Loader, RawDescriptor, RawLimit, error};
+use crate::descriptors::tree::{Descriptor, LimitPolicy};
 use crate::protocol::protobuf::{BytesCodec, Struct};
 use crate::protocol::unit::Unit;
 use crate::server::tls;
-use crate::standalone::environment::Xds;
-use crate::standalone::state::{Standalone, off_thread};
-use crate::standalone::{Update, grpc_client};
+use crate::standalone::environment::XdsSettings;
+use crate::standalone::state::{Standalone, run_blocking};
+use crate::standalone::{ConfigUpdate, grpc_client};
 
 const METHOD: &str = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 const TYPE_URL: &str = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
@@ -137,15 +137,15 @@ struct RateLimitReplace {
 }
 
 /// Sends every configuration of the server to `updates`, and reconnects whenever the stream ends.
-pub(crate) async fn follow(service: &Standalone, xds: &Xds, updates: mpsc::Sender<Update>) {
-    let mut pause = BACKOFF.0;
+pub(crate) async fn watch(service: &Standalone, xds: &XdsSettings, updates: mpsc::Sender<ConfigUpdate>) {
+    let mut backoff = BACKOFF.0;
     loop {
-        let reason = match subscribe(service, xds, &updates, &mut pause).await {
+        let reason = match subscribe(service, xds, &updates, &mut backoff).await {
             Ok(()) => "the server closed the stream".to_owned(),
             Err(error) => error.to_string(),
         };
         // Servers end healthy streams at a maximum connection age.
-        if pause > BACKOFF.0 {
+        if backoff > BACKOFF.0 {
             service.problems.set(
                 Problem::XdsDisconnected,
                 Some(match &xds.socket {
@@ -154,20 +154,20 @@ pub(crate) async fn follow(service: &Standalone, xds: &Xds, updates: mpsc::Sende
                 }),
             );
         }
-        tokio::time::sleep(pause.mul_f64(rand::random_range(0.5..1.0))).await;
-        pause = (2 * pause).min(BACKOFF.1);
+        tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
+        backoff = (2 * backoff).min(BACKOFF.1);
     }
 }
 
 /// Runs one stream. It starts without a version, because a restarted server reuses its version numbers.
 async fn subscribe(
     service: &Standalone,
-    xds: &Xds,
-    updates: &mpsc::Sender<Update>,
-    pause: &mut Duration,
+    xds: &XdsSettings,
+    updates: &mpsc::Sender<ConfigUpdate>,
+    backoff: &mut Duration,
 ) -> Result<(), Box<dyn Error + Send + Sync>> {
     let tls = match xds.tls.clone() {
-        Some(files) => Some(off_thread(move || tls::client_config(&files)).await?),
+        Some(files) => Some(run_blocking(move || tls::client_config(&files)).await?),
         None => None,
     };
     let name = xds.tls.as_ref().and_then(|tls| tls.server_name.as_deref());
@@ -178,8 +178,8 @@ async fn subscribe(
                 .await;
         }
         // gRPC libraries apply HTTPS_PROXY to plaintext connections too.
-        let (host, port) = xds.server.pair();
-        let socket = Connector::new(&[]).tunneled(host, port).await?;
+        let (host, port) = xds.server.as_tuple();
+        let socket = Connector::new(&[]).connect_tunneled(host, port).await?;
         grpc_client::connect(socket, &xds.server, tls).await
     };
     let mut client = tokio::time::timeout(CONNECT_TIMEOUT, connecting)
@@ -202,10 +202,10 @@ async fn subscribe(
         if response.type_url != TYPE_URL {
             continue;
         }
-        *pause = BACKOFF.0;
+        *backoff = BACKOFF.0;
         service.problems.set(Problem::XdsDisconnected, None);
         let merge_domains = service.environment.merge_domains;
-        let update = off_thread(move || load(response.resources, merge_domains)).await;
+        let update = run_blocking(move || load(response.resources, merge_domains)).await;
         let error = update.as_ref().err().map(ToString::to_string);
         let rejection = error.clone().map(|error| (response.version_info.clone(), error));
         if rejection.is_some() && rejection == rejected {
@@ -227,7 +227,7 @@ async fn subscribe(
     Ok(())
 }
 
-fn first_request(xds: &Xds) -> DiscoveryRequest {
+fn first_request(xds: &XdsSettings) -> DiscoveryRequest {
     let metadata = xds
         .node_metadata
         .iter()
@@ -242,11 +242,11 @@ fn first_request(xds: &Xds) -> DiscoveryRequest {
     }
 }
 
-fn load(resources: Vec<Any>, merge_domains: bool) -> Update {
+fn load(resources: Vec<Any>, merge_domains: bool) -> ConfigUpdate {
     let mut loader = Loader::new(merge_domains);
     for Any { type_url, value } in resources {
         if type_url != TYPE_URL {
-            return Err(unnamed_error(format!("unexpected type `{type_url}`")));
+            return Err(resource_error(format!("unexpected type `{type_url}`")));
         }
         load_resource(&mut loader, value)?;
     }
@@ -254,40 +254,40 @@ fn load(resources: Vec<Any>, merge_domains: bool) -> Update {
 }
 
 pub(crate) fn load_resource(loader: &mut Loader, resource: Bytes) -> Result<(), ConfigError> {
-    let config = RateLimitConfig::decode(resource).map_err(|cause| unnamed_error(cause.to_string()))?;
+    let config = RateLimitConfig::decode(resource).map_err(|cause| resource_error(cause.to_string()))?;
     let origin = Origin::Object(format!("xDS resource `{}`", config.name).into());
     loader.add(&origin, &config.domain, config.descriptors, decode_descriptor)
 }
 
-fn unnamed_error(problem: String) -> ConfigError {
+fn resource_error(problem: String) -> ConfigError {
     error(&Origin::Object("xDS resource".into()), problem)
 }
 
-fn decode_descriptor(bytes: Bytes) -> Result<Written<Bytes>, String> {
-    let written = RateLimitDescriptor::decode(bytes).map_err(|error| error.to_string())?;
-    let limit = written.rate_limit.map(|limit| WrittenLimit {
+fn decode_descriptor(bytes: Bytes) -> Result<RawDescriptor<Bytes>, String> {
+    let raw = RateLimitDescriptor::decode(bytes).map_err(|error| error.to_string())?;
+    let limit = raw.rate_limit.map(|limit| RawLimit {
         unit: Unit::from_number(limit.unit)
             .map_or("UNKNOWN", Unit::name)
             .to_owned(),
         requests_per_unit: limit.requests_per_unit,
         unlimited: limit.unlimited,
-        policy: Policy {
+        policy: LimitPolicy {
             name: limit.name,
             replaces: limit.replaces.into_iter().map(|entry| entry.name).collect(),
-            shadow_mode: written.shadow_mode,
-            quota_mode: written.quota_mode,
-            detailed_metric: written.detailed_metric,
-            metadata: written.metadata.map(Struct::into_json).unwrap_or_default(),
-            ..Policy::default()
+            shadow_mode: raw.shadow_mode,
+            quota_mode: raw.quota_mode,
+            detailed_metric: raw.detailed_metric,
+            metadata: raw.metadata.map(Struct::into_json).unwrap_or_default(),
+            ..LimitPolicy::default()
         },
     });
-    Ok(Written {
+    Ok(RawDescriptor {
         descriptor: Descriptor {
-            key: written.key,
-            value: Some(written.value),
+            key: raw.key,
+            value: Some(raw.value),
             ..Descriptor::default()
         },
         limit,
-        children: written.descriptors,
+        children: raw.descriptors,
     })
 }

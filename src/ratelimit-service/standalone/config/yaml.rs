@@ -7,8 +7,8 @@ use serde_saphyr::DuplicateKeyPolicy;
 use weir_config::ConfigError;
 use weir_config::yaml::{Bounds, Budget, serde_options};
 
-use super::loader::{Loader, Written, WrittenLimit, error, whole_file};
-use crate::descriptors::tree::{Descriptor, Policy};
+use super::loader::{Loader, RawDescriptor, RawLimit, error, file_origin};
+use crate::descriptors::tree::{Descriptor, LimitPolicy};
 
 /// One file may take all of its directory's size.
 const BOUNDS: Bounds = Bounds {
@@ -55,7 +55,7 @@ struct Section {
 
 /// Adds the domain of one file, and returns warnings about the parts that have no effect.
 pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<String>, ConfigError> {
-    let origin = whole_file(name);
+    let origin = file_origin(name);
     let mut warnings = Vec::new();
     let documents: Vec<Section> = match parse_with(text, DuplicateKeyPolicy::Error) {
         Ok(documents) => documents,
@@ -71,15 +71,15 @@ pub(crate) fn load(loader: &mut Loader, name: &str, text: &str) -> Result<Vec<St
         warnings.push("only the first YAML document is used".to_owned());
     }
     let root = documents.into_iter().next().unwrap_or_default();
-    warnings.extend(root.misplaced(DOMAIN_KEYS, "at the top level"));
+    warnings.extend(root.misplaced_keys(DOMAIN_KEYS, "at the top level"));
     let domain = root.domain.unwrap_or_default();
     let descriptors = root.descriptors.unwrap_or_default();
     loader.add(&origin, &domain, descriptors, |section| {
-        warnings.extend(section.misplaced(DESCRIPTOR_KEYS, "in a descriptor"));
+        warnings.extend(section.misplaced_keys(DESCRIPTOR_KEYS, "in a descriptor"));
         if let Some(limit) = &section.rate_limit {
-            warnings.extend(limit.misplaced(LIMIT_KEYS, "in `rate_limit`"));
+            warnings.extend(limit.misplaced_keys(LIMIT_KEYS, "in `rate_limit`"));
         }
-        Ok(section.into_written())
+        Ok(section.into_raw())
     })?;
     warnings.sort_unstable();
     warnings.dedup();
@@ -104,7 +104,7 @@ fn parse_with<T: DeserializeOwned>(text: &str, duplicates: DuplicateKeyPolicy) -
 }
 
 impl Section {
-    fn misplaced(&self, valid: &[&str], place: &str) -> Vec<String> {
+    fn misplaced_keys(&self, valid: &[&str], location: &str) -> Vec<String> {
         let keys = [
             ("domain", self.domain.is_some()),
             ("descriptors", self.descriptors.is_some()),
@@ -127,16 +127,16 @@ impl Section {
             .into_iter()
             .filter(|(key, is_set)| *is_set && !valid.contains(key));
         misplaced
-            .map(|(key, _)| format!("`{key}` has no effect {place}"))
+            .map(|(key, _)| format!("`{key}` has no effect {location}"))
             .collect()
     }
 
-    fn into_written(self) -> Written<Self> {
-        let limit = self.rate_limit.map(|limit| WrittenLimit {
+    fn into_raw(self) -> RawDescriptor<Self> {
+        let limit = self.rate_limit.map(|limit| RawLimit {
             unit: limit.unit.unwrap_or_default(),
             requests_per_unit: limit.requests_per_unit.unwrap_or_default(),
             unlimited: limit.unlimited.unwrap_or_default(),
-            policy: Policy {
+            policy: LimitPolicy {
                 name: limit.name.unwrap_or_default(),
                 replaces: limit
                     .replaces
@@ -148,10 +148,10 @@ impl Section {
                 quota_mode: self.quota_mode.unwrap_or_default(),
                 detailed_metric: self.detailed_metric.unwrap_or_default(),
                 metadata: self.metadata.unwrap_or_default(),
-                ..Policy::default()
+                ..LimitPolicy::default()
             },
         });
-        Written {
+        RawDescriptor {
             descriptor: Descriptor {
                 key: self.key.unwrap_or_default(),
                 value: self.value,

@@ -136,7 +136,7 @@ fn periods() -> impl Strategy<Value = Period> {
     ];
     let zones = proptest::sample::select(Zone::all().collect::<Vec<_>>());
     (units, zones).prop_map(|((unit, first_day), zone)| {
-        Calendar {
+        BillingPeriod {
             unit,
             first_day,
             zone,

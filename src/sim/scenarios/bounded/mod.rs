@@ -9,7 +9,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use smallvec::smallvec;
-use weir_core::bounded::Blocked;
+use weir_core::bounded::NoShareReason;
 use weir_core::decide::Charge;
 use weir_core::{Hits, KeyHash, Period, RowKey, SyncMode, UnixMillis};
 
@@ -21,18 +21,18 @@ use crate::world::config::WorldConfig;
 use crate::world::state::World;
 
 /// A switch of mode is announced so long ahead.
-const NOTICE: Duration = Duration::from_secs(5);
+const SWITCH_NOTICE: Duration = Duration::from_secs(5);
 /// Membership has noticed by then who is gone and who is back, and everybody has heard of everybody.
-const NOTICED_WITHIN: Duration = Duration::from_millis(1_200);
+const DETECTION_TIME: Duration = Duration::from_millis(1_200);
 /// The operator has given up all that stopped by then, as soon as he heard of it.
-const FORGOTTEN_WITHIN: Duration = Duration::from_secs(10);
+const FORGET_TIMEOUT: Duration = Duration::from_secs(10);
 /// Windows within which everybody has a share again.
 const WINDOWS_TO_HEAL: u32 = 3;
 /// So much more than its limit is offered in the end.
-const OVERLOAD: u64 = 10;
+const OVERLOAD_FACTOR: u64 = 10;
 /// What reaches a node within the window by its own clock is answered within it, if it comes so long before its
 /// end.
-const TAIL: Duration = Duration::from_millis(110);
+const WINDOW_END_MARGIN: Duration = Duration::from_millis(110);
 
 /// One request to come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -124,7 +124,7 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
             world.inject(fault);
         }
         world.run_until(arrival.at)?;
-        ask(world, arrival, schedule.wait)?;
+        send_request(world, arrival, schedule.wait)?;
     }
     for (at, fault) in faults {
         world.run_until(*at)?;
@@ -133,15 +133,15 @@ fn drive(world: &mut World, schedule: &BoundedSchedule, seed: u64) -> Result<Bou
     world.run_until(schedule.heals_at)?;
     recover(world, schedule)?;
     let rng = &mut SmallRng::seed_from_u64(seed);
-    let (last, unjudged) = spend_all(world, schedule, rng)?;
+    let (last, unjudged) = exhaust_limit(world, schedule, rng)?;
     let alive = world.serving();
-    let steward = |node: &usize| world.nodes[*node].steward.as_ref();
-    let shares = alive.iter().filter_map(steward);
+    let bounded = |node: &usize| world.nodes[*node].bounded.as_ref();
+    let shares = alive.iter().filter_map(bounded);
     Ok(BoundedReport {
         offered: world.oracle.offered,
         admitted: world.oracle.total,
-        judged: world.promise.judged,
-        filled: world.promise.filled,
+        judged: world.limit_checker.checked,
+        filled: world.limit_checker.rows_at_limit,
         waits: world.waits().clone(),
         faults: world.faults(),
         shares: shares.map(|s| s.escrow.reading().shares_decided).sum(),
@@ -158,7 +158,7 @@ fn key_of(client: u64) -> KeyHash {
     KeyHash(u128::from(client).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835) | 1)
 }
 
-fn ask(world: &mut World, arrival: &Arrival, wait: Duration) -> Result<(), Violation> {
+fn send_request(world: &mut World, arrival: &Arrival, wait: Duration) -> Result<(), Violation> {
     let serving = world.serving();
     let Some(node) = serving.get(arrival.choice as usize % serving.len().max(1)) else {
         return Ok(());
@@ -187,20 +187,20 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
     for node in 0..world.nodes.len() {
         if world.serving().len() < schedule.world.nodes && !world.nodes[node].alive {
             world.inject(&Fault::Restart { node });
-            let noticed = world.now() + schedule.world.detection.1 + news_take(schedule) * 2;
+            let noticed = world.now() + schedule.world.detection.1 + gossip_delay(schedule) * 2;
             world.run_until(noticed)?;
         }
     }
-    let noticed = world.now() + NOTICED_WITHIN + news_take(schedule) * 3;
+    let noticed = world.now() + DETECTION_TIME + gossip_delay(schedule) * 3;
     world.run_until(noticed)?;
-    if world.is_switched_away() {
+    if world.has_unbounded_node() {
         let mode = SyncMode::Bounded;
         world.inject(&Fault::Switch { mode });
-        world.run_until(world.now() + NOTICE)?;
+        world.run_until(world.now() + SWITCH_NOTICE)?;
     }
     // Until no `weir roster` shows one.
-    let patience = world.now() + FORGOTTEN_WITHIN;
-    while world.lists_stopped() && world.now() < patience {
+    let deadline = world.now() + FORGET_TIMEOUT;
+    while world.roster_has_stopped() && world.now() < deadline {
         world.forget_stopped()?;
         world.run_until(world.now() + Duration::from_millis(500))?;
     }
@@ -221,7 +221,7 @@ fn recover(world: &mut World, schedule: &BoundedSchedule) -> Result<(), Violatio
     world.check_shares()
 }
 
-fn news_take(schedule: &BoundedSchedule) -> Duration {
+fn gossip_delay(schedule: &BoundedSchedule) -> Duration {
     schedule
         .world
         .bounded
@@ -230,12 +230,12 @@ fn news_take(schedule: &BoundedSchedule) -> Duration {
 }
 
 /// On a healthy network, ten times the limit is offered to a new key within one window.
-fn spend_all(
+fn exhaust_limit(
     world: &mut World,
     schedule: &BoundedSchedule,
     rng: &mut SmallRng,
 ) -> Result<((u64, u64), bool), Violation> {
-    world.calm();
+    world.reset_links();
     let Some(shortest) = world
         .rule(0)
         .windows
@@ -260,9 +260,9 @@ fn spend_all(
         .as_ref()
         .map_or(Duration::ZERO, |b| b.roster.skew);
     let begins = world.now() + window.start.since(world.true_wall()) + skew / 2;
-    let span = period.nominal().saturating_sub(skew + TAIL + schedule.wait);
+    let span = period.nominal().saturating_sub(skew + WINDOW_END_MARGIN + schedule.wait);
     let (hits, client) = (schedule.hits, 1_000_000);
-    let count = (limit * OVERLOAD).div_ceil(u64::from(hits));
+    let count = (limit * OVERLOAD_FACTOR).div_ceil(u64::from(hits));
     let node = rng.random();
     let mut arrivals: Vec<Arrival> = (0..count)
         .map(|_| Arrival {
@@ -283,7 +283,7 @@ fn spend_all(
     arrivals.sort_unstable();
     for arrival in &arrivals {
         world.run_until(arrival.at)?;
-        ask(world, arrival, schedule.wait)?;
+        send_request(world, arrival, schedule.wait)?;
     }
     world.run_until(world.now() + schedule.wait + Duration::from_millis(1))?;
     let row = RowKey {
@@ -294,17 +294,17 @@ fn spend_all(
     let admitted = world.oracle.admitted(&row);
     let spendable = limit / u64::from(hits) * u64::from(hits);
     let nodes = world.serving().len() as u64;
-    let is_patient = schedule.wait >= Duration::from_millis(20);
+    let has_long_wait = schedule.wait >= Duration::from_millis(20);
     let is_large = limit >= 100 * nodes && schedule.spread != Spread::Burst && hits == 1;
-    let needed = if is_patient {
+    let needed = if has_long_wait {
         spendable
     } else {
         spendable * 99 / 100
     };
     // Who lacks rights in one window gives away those of the other, so that two may swap.
     let may_swap = world.rule(0).windows.len() > 1 && schedule.spread == Spread::Burst;
-    let is_judged = !may_swap && !schedule.overflows && world.all_have_shares() && (is_patient || is_large);
-    if is_judged && admitted < needed {
+    let is_checked = !may_swap && !schedule.overflows && world.all_have_shares() && (has_long_wait || is_large);
+    if is_checked && admitted < needed {
         return Err(world.violation(format!(
             "{admitted} of {spendable} admitted of {row:?} when {count} requests of {hits} came {:?} to {nodes} nodes and waited {:?}; limits {:?}; {:?}",
             schedule.spread,
@@ -313,7 +313,7 @@ fn spend_all(
             WaitReport { waits: Vec::new(), ..world.waits().clone() },
         )));
     }
-    Ok(((admitted, spendable), !is_judged))
+    Ok(((admitted, spendable), !is_checked))
 }
 
 impl World {
@@ -323,13 +323,13 @@ impl World {
     }
 
     /// Whether a node that takes requests counts one that has stopped.
-    fn lists_stopped(&self) -> bool {
-        let mut stewards = self
+    fn roster_has_stopped(&self) -> bool {
+        let mut states = self
             .serving()
             .into_iter()
-            .filter_map(|node| self.nodes[node].steward.as_ref());
-        stewards.any(|steward| {
-            let members = steward.escrow.status().members;
+            .filter_map(|node| self.nodes[node].bounded.as_ref());
+        states.any(|bounded| {
+            let members = bounded.escrow.status().members;
             let is_stopped = |id| !self.nodes.iter().any(|node| node.alive && node.replica == id);
             members
                 .into_iter()
@@ -337,16 +337,16 @@ impl World {
         })
     }
 
-    fn is_switched_away(&self) -> bool {
+    fn has_unbounded_node(&self) -> bool {
         let mut modes = self
             .serving()
             .into_iter()
-            .filter_map(|node| self.nodes[node].steward.as_ref());
-        modes.any(|steward| steward.mode().mode != SyncMode::Bounded)
+            .filter_map(|node| self.nodes[node].bounded.as_ref());
+        modes.any(|bounded| bounded.mode().mode != SyncMode::Bounded)
     }
 
     /// From now on every link is that of a quiet data centre.
-    fn calm(&mut self) {
+    fn reset_links(&mut self) {
         self.network.set_link(Link::default());
     }
 
@@ -355,26 +355,26 @@ impl World {
         self.check_shares().is_ok()
             && !self.serving().is_empty()
             && self.serving().into_iter().all(|node| {
-                let steward = self.nodes[node].steward.as_ref();
-                steward.is_some_and(|steward| steward.escrow.reading().shares_blocked == 0)
+                let bounded = self.nodes[node].bounded.as_ref();
+                bounded.is_some_and(|bounded| bounded.escrow.reading().shares_blocked == 0)
             })
     }
 
     /// Every node that takes requests has a share of every window in progress, unless too few have gathered.
     fn check_shares(&self) -> Result<(), Violation> {
         for node in self.serving() {
-            let Some(steward) = &self.nodes[node].steward else {
+            let Some(bounded) = &self.nodes[node].bounded else {
                 continue;
             };
-            let status = steward.escrow.status();
+            let status = bounded.escrow.status();
             for period in &status.periods {
-                if period.divisor.is_some() || matches!(period.blocked, Some(Blocked::Gathering { .. })) {
+                if period.divisor.is_some() || matches!(period.blocked, Some(NoShareReason::Gathering { .. })) {
                     continue;
                 }
                 let modes: Vec<_> = self
                     .serving()
                     .into_iter()
-                    .map(|node| (node, self.nodes[node].steward.as_ref().map(|s| s.mode())))
+                    .map(|node| (node, self.nodes[node].bounded.as_ref().map(|s| s.mode())))
                     .collect();
                 return Err(self.violation(format!(
                     "n{node} has no share: {period:?}; {:?}; modes {modes:?}",

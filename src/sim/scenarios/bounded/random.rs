@@ -8,11 +8,11 @@ use weir_core::bounded::RosterConfig;
 use weir_core::gossip::ReplicationConfig;
 use weir_core::{SyncMode, UnixMillis, WindowLimit};
 
-use super::{Arrival, BoundedSchedule, NOTICE, Spread};
+use super::{Arrival, BoundedSchedule, SWITCH_NOTICE, Spread};
 use crate::cluster::fault::Fault;
 use crate::cluster::network::Link;
 use crate::cluster::node::EPOCH;
-use crate::scenarios::gossip::simulated;
+use crate::scenarios::gossip::simulated_rule;
 use crate::world::config::{BoundedWorld, WorldConfig};
 
 impl BoundedSchedule {
@@ -63,7 +63,7 @@ impl BoundedSchedule {
         let most_hits = if rng.random_bool(0.5) { 1 } else { 5 };
         schedule.requests = random_requests(rng, (heals_at, shortest), clients, (spread, most_hits), wait);
         if rng.random_bool(0.15) {
-            schedule.switch(rng);
+            schedule.add_mode_switch(rng);
         }
         schedule
     }
@@ -83,7 +83,7 @@ impl BoundedSchedule {
         Self {
             world: WorldConfig {
                 bounded: Some(bounded),
-                ..WorldConfig::quiet(nodes, vec![simulated(vec![window])], SyncMode::Bounded)
+                ..WorldConfig::quiet(nodes, vec![simulated_rule(vec![window])], SyncMode::Bounded)
             },
             faults: Vec::new(),
             requests: Vec::new(),
@@ -96,7 +96,7 @@ impl BoundedSchedule {
     }
 
     /// The cluster starts in another mode, and is switched.
-    fn switch(&mut self, rng: &mut SmallRng) {
+    fn add_mode_switch(&mut self, rng: &mut SmallRng) {
         let modes = [SyncMode::Local, SyncMode::Gossip];
         self.world.mode = modes[rng.random_range(0..2)];
         let at = self.heals_at.mul_f64(rng.random_range(0.0..0.3));
@@ -107,7 +107,7 @@ impl BoundedSchedule {
             let mode = modes[rng.random_range(0..2)];
             self.faults.push((at, Fault::Switch { mode }));
         }
-        self.heals_at += NOTICE;
+        self.heals_at += SWITCH_NOTICE;
         self.faults.sort_by_key(|(at, _)| *at);
     }
 }
@@ -150,7 +150,7 @@ fn random_world(
     let skew =
         Duration::from_millis(u64::try_from(skew.as_millis()).unwrap_or(0)).max(Duration::from_millis(30));
     let lossy = rng.random_bool(0.6);
-    let rule = simulated(windows);
+    let rule = simulated_rule(windows);
     let bounded = BoundedWorld {
         roster: RosterConfig {
             skew,

@@ -19,18 +19,18 @@ const SMALL_BYTES_MAX: usize = 8 * 1024;
 /// The largest cache of one pattern in one thread.
 const CACHE_BYTES_MAX: usize = 256 * 1024;
 
-type Registry = BTreeMap<Arc<str>, Weak<Compiled>>;
+type Registry = BTreeMap<Arc<str>, Weak<CompiledPattern>>;
 
 /// A regular expression that is anchored at both ends.
-pub(super) struct Compiled {
+pub(super) struct CompiledPattern {
     /// Without the anchors.
     pub(super) text: Arc<str>,
     pub(super) regex: Regex,
     pub(super) is_large: bool,
 }
 
-impl Compiled {
-    pub(super) fn shared(text: &str) -> Result<Arc<Self>, PatternError> {
+impl CompiledPattern {
+    pub(super) fn get_or_compile(text: &str) -> Result<Arc<Self>, PatternError> {
         let known = registry().get(text).and_then(Weak::upgrade);
         if let Some(known) = known {
             return Ok(known);
@@ -70,7 +70,7 @@ impl Compiled {
     }
 }
 
-impl Drop for Compiled {
+impl Drop for CompiledPattern {
     fn drop(&mut self) {
         let mut registry = registry();
         // Another thread may have compiled the same text in the meantime.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use regex_syntax::ast::parse::Parser;
 use thiserror::Error;
 
-use cache::Compiled;
+use cache::CompiledPattern;
 
 /// Longest pattern or replacement: far above any that a person writes.
 const TEXT_BYTES_MAX: usize = 1024;
@@ -24,7 +24,7 @@ pub struct Pattern {
     /// The start of every text that it matches, which rules out most texts.
     prefix: Box<str>,
     ignores_case: bool,
-    compiled: Arc<Compiled>,
+    compiled: Arc<CompiledPattern>,
 }
 
 /// An invalid pattern or replacement.
@@ -43,7 +43,7 @@ impl Pattern {
         Ok(Self {
             prefix: prefix.into(),
             ignores_case,
-            compiled: Compiled::shared(text)?,
+            compiled: CompiledPattern::get_or_compile(text)?,
         })
     }
 
@@ -76,13 +76,13 @@ impl Pattern {
     /// Returns the text that the group `name`, a name or a number, captures.
     #[must_use]
     pub fn capture<'t>(&self, text: &'t str, name: &str) -> Option<&'t str> {
-        let group = self.group(name)?;
+        let group = self.group_index(name)?;
         let found = self.compiled.regex.captures(text.as_bytes())?.get(group)?;
         text.get(found.range())
     }
 
     /// The number of the group `name`, which is a name or a number; 0 is the whole.
-    pub(crate) fn group(&self, name: &str) -> Option<usize> {
+    pub(crate) fn group_index(&self, name: &str) -> Option<usize> {
         let by_name = || {
             self.compiled
                 .regex
@@ -101,7 +101,7 @@ impl Pattern {
 /// syntax or in Perl's. Empty where that is not certain.
 #[doc(hidden)]
 #[must_use]
-pub fn plain_beginning(pattern: &str) -> String {
+pub fn required_prefix(pattern: &str) -> String {
     let mut plain = String::new();
     if has_alternatives(pattern) {
         return plain;
@@ -129,7 +129,7 @@ pub fn plain_beginning(pattern: &str) -> String {
     plain
 }
 
-/// Like [`plain_beginning`], but also for `(?i)PATTERN` and `(?:PATTERN).*`, the forms of Ingress paths. Returns the prefix, whether
+/// Like [`required_prefix`], but also for `(?i)PATTERN` and `(?:PATTERN).*`, the forms of Ingress paths. Returns the prefix, whether
 /// it ignores case, and `PATTERN`.
 #[doc(hidden)]
 #[must_use]
@@ -141,7 +141,7 @@ pub fn literal_prefix(pattern: &str) -> (String, bool, &str) {
     let inner = inner
         .filter(|inner| Parser::new().parse(inner).is_ok())
         .unwrap_or(rest);
-    (plain_beginning(inner), unflagged.is_some(), inner)
+    (required_prefix(inner), unflagged.is_some(), inner)
 }
 
 /// Whether `pattern` may be several, one of which is enough.
@@ -181,11 +181,11 @@ impl fmt::Debug for Pattern {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replacement {
     text: String,
-    parts: Vec<Part>,
+    parts: Vec<ReplacementPart>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Part {
+enum ReplacementPart {
     Literal(String),
     Group(usize),
 }
@@ -200,13 +200,13 @@ impl Replacement {
         let mut parts = Vec::new();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('$') {
-            parts.push(Part::Literal(before.to_owned()));
-            let (part, behind) = reference(after, pattern)?;
+            parts.push(ReplacementPart::Literal(before.to_owned()));
+            let (part, tail) = parse_reference(after, pattern)?;
             parts.push(part);
-            rest = behind;
+            rest = tail;
         }
-        parts.push(Part::Literal(rest.to_owned()));
-        parts.retain(|part| !matches!(part, Part::Literal(text) if text.is_empty()));
+        parts.push(ReplacementPart::Literal(rest.to_owned()));
+        parts.retain(|part| !matches!(part, ReplacementPart::Literal(text) if text.is_empty()));
         Ok(Self {
             text: text.to_owned(),
             parts,
@@ -232,15 +232,15 @@ impl Replacement {
         &self,
         pattern: &Pattern,
         text: &str,
-        written: impl Fn(Range<usize>) -> &'w str,
+        group_text: impl Fn(Range<usize>) -> &'w str,
     ) -> Option<String> {
         let captures = pattern.compiled.regex.captures(text.as_bytes())?;
         let mut expanded = String::with_capacity(self.text.len() + text.len());
         for part in &self.parts {
             expanded.push_str(match part {
                 // One that took no part is empty.
-                Part::Group(group) => captures.get(*group).map_or("", |found| written(found.range())),
-                Part::Literal(literal) => literal,
+                ReplacementPart::Group(group) => captures.get(*group).map_or("", |found| group_text(found.range())),
+                ReplacementPart::Literal(literal) => literal,
             });
         }
         Some(expanded)
@@ -248,12 +248,12 @@ impl Replacement {
 }
 
 /// Parses the reference after a `$`, and returns it with the remaining text.
-fn reference<'t>(after: &'t str, pattern: &Pattern) -> Result<(Part, &'t str), PatternError> {
-    if let Some(behind) = after.strip_prefix('$') {
-        return Ok((Part::Literal("$".to_owned()), behind));
+fn parse_reference<'t>(after: &'t str, pattern: &Pattern) -> Result<(ReplacementPart, &'t str), PatternError> {
+    if let Some(tail) = after.strip_prefix('$') {
+        return Ok((ReplacementPart::Literal("$".to_owned()), tail));
     }
     let braced = after.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-    let (name, behind) = braced.unwrap_or_else(|| {
+    let (name, tail) = braced.unwrap_or_else(|| {
         let end = after.find(|c: char| !c.is_ascii_digit()).unwrap_or(after.len());
         after.split_at(end)
     });
@@ -262,8 +262,8 @@ fn reference<'t>(after: &'t str, pattern: &Pattern) -> Result<(Part, &'t str), P
             "`$` must start a capture group reference such as `$1` or `${name}`; use `$$` for a literal `$`";
         return Err(PatternError(problem.to_owned()));
     }
-    match pattern.group(name) {
-        Some(group) => Ok((Part::Group(group), behind)),
+    match pattern.group_index(name) {
+        Some(group) => Ok((ReplacementPart::Group(group), tail)),
         None => Err(PatternError(format!(
             "`{}` has no capture group `{name}`",
             pattern.as_str()
@@ -322,7 +322,7 @@ mod tests {
             ("(?i)/a", ""),
             (r"/a\d", "/a"),
         ] {
-            assert_eq!(plain_beginning(text), expected, "{text}");
+            assert_eq!(required_prefix(text), expected, "{text}");
         }
     }
 

@@ -2,25 +2,25 @@
 
 use http::{HeaderValue, StatusCode};
 
-use super::traffic_split::PARTS_MAX;
-use super::{AllRoutes, Reader, check_count};
-use crate::diagnostics::error::At;
+use super::traffic_split::SPLIT_MAX;
+use super::{RouteDefaults, RouteReader, check_count};
+use crate::diagnostics::error::Location;
 use crate::model::routes::changes::HeaderChanges;
 use crate::model::routes::llm::LlmConfig;
 use crate::model::routes::pattern::{Pattern, Replacement};
 use crate::model::routes::route::{
     FixedResponse, Forward, PathChange, PathMatch, Redirect, RouteAction, RouteMatch, UpstreamHost,
 };
-use crate::schema::section_reader::{Found, Section};
+use crate::schema::section_reader::{Spanned, Section};
 use crate::sections::routes::settings as keys;
 use crate::sections::routes::values::{
     body, exact_path, header_value, path_prefix, pattern, redirect_host, redirect_status, scheme, status,
     upstream_host,
 };
-use crate::text::scalars::{plain_name, wrong};
+use crate::text::scalars::{valid_name, fail};
 
 /// What only a route to an upstream has.
-const OF_FORWARDING: [&str; 10] = [
+const FORWARDING_KEYS: [&str; 10] = [
     "strip_prefix",
     "forwarded_prefix",
     "rewrite",
@@ -33,35 +33,35 @@ const OF_FORWARDING: [&str; 10] = [
     "mirror",
 ];
 /// The actions that exclude one another.
-const ACTIONS: [&str; 4] = ["upstream", "upstreams", "redirect", "respond"];
+const ACTION_KEYS: [&str; 4] = ["upstream", "upstreams", "redirect", "respond"];
 
-impl Reader<'_> {
+impl RouteReader<'_> {
     pub(super) fn action(
         self,
         section: &mut Section<'_>,
         matches: &[RouteMatch],
-        (all, llm): (&AllRoutes, Option<&LlmConfig>),
-        upstreams: &mut Vec<Found<String>>,
+        (all, llm): (&RouteDefaults, Option<&LlmConfig>),
+        upstreams: &mut Vec<Spanned<String>>,
     ) -> Option<RouteAction> {
-        self.at_most_one(section, &ACTIONS, "a route");
+        self.check_exclusive(section, &ACTION_KEYS, "a route");
         let llm = llm.filter(|llm| !llm.models.is_empty());
-        if llm.is_none() && !ACTIONS.iter().any(|action| section.has(action)) {
+        if llm.is_none() && !ACTION_KEYS.iter().any(|action| section.has(action)) {
             let remedy = "set `upstream`, `upstreams`, `redirect` or `respond`";
             section.require("upstream", remedy);
         }
         // All are read whatever the route has, so that their keys are known.
-        let upstream = section.value("upstream", plain_name);
+        let upstream = section.value("upstream", valid_name);
         upstreams.extend(upstream.clone());
         let mirrors = self.mirrors(section, upstreams);
         let forward = Forward {
             mirrors,
             ..self.forward(section, matches, all)
         };
-        let parts = self.parts(section, &forward, upstreams);
+        let parts = self.traffic_split(section, &forward, upstreams);
         let redirect = self.redirect(section, matches);
         let respond = self.respond(section);
         if section.has("redirect") || section.has("respond") {
-            for key in OF_FORWARDING.iter().filter(|key| section.has(key)) {
+            for key in FORWARDING_KEYS.iter().filter(|key| section.has(key)) {
                 let problem = "only valid on routes that forward to an upstream";
                 section.reject(key, problem, "remove it");
             }
@@ -82,19 +82,19 @@ impl Reader<'_> {
         let Some(llm) = llm else {
             return action;
         };
-        let action = llm.complete(action, &forward)?;
+        let action = llm.add_upstreams(action, &forward)?;
         check_count(
             self.report,
-            &section.at_of("llm"),
+            &section.locate("llm"),
             action.forwards().count(),
-            PARTS_MAX,
+            SPLIT_MAX,
             "upstreams",
         );
         Some(action)
     }
 
     /// How a request goes upstream, but for the name of the upstream and of those that get copies.
-    fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &AllRoutes) -> Forward {
+    fn forward(self, section: &mut Section<'_>, matches: &[RouteMatch], all: &RouteDefaults) -> Forward {
         let strip = section.find(&keys::STRIP_PREFIX).filter(|found| found.value);
         let preserve = section.find(&keys::PRESERVE_HOST);
         let headers = self.header_changes(section, "request_headers");
@@ -103,7 +103,7 @@ impl Reader<'_> {
         let mut path = self.path_change(&mut rewrite, matches);
         let host = rewrite.value("host", upstream_host);
         if section.is_section("rewrite") && rewrite.keys().is_empty() {
-            self.report.wrong(
+            self.report.error(
                 &rewrite.at,
                 "empty rewrite",
                 "set `prefix`, `path`, `regex` or `host`",
@@ -113,15 +113,15 @@ impl Reader<'_> {
         if let Some(strip) = strip {
             if path.is_some() {
                 let problem = "`strip_prefix` and `rewrite` both change the path";
-                self.report.wrong(&strip.at, problem, "remove one of them");
+                self.report.error(&strip.at, problem, "remove one of them");
             }
-            self.needs_prefix(&strip.at, matches);
+            self.require_prefix(&strip.at, matches);
             path = Some(PathChange::Prefix(String::new()));
         }
         let forwarded_prefix = section.read(&keys::FORWARDED_PREFIX);
         if forwarded_prefix && !path.as_ref().is_some_and(PathChange::removes_prefix) {
             let remedy = "set `strip_prefix`, `rewrite.prefix`, or `rewrite.regex` with a group named `rest`";
-            self.report.wrong(
+            self.report.error(
                 &section.at,
                 "`forwarded_prefix` is set, but the route removes no prefix",
                 remedy,
@@ -129,11 +129,11 @@ impl Reader<'_> {
         }
         if let (Some(preserve), Some(_)) = (&preserve, &host) {
             let problem = "`preserve_host` and `rewrite.host` are mutually exclusive";
-            self.report.wrong(&preserve.at, problem, "remove one of them");
+            self.report.error(&preserve.at, problem, "remove one of them");
         }
         let host = match (host, preserve) {
             (Some(host), _) => UpstreamHost::Fixed(host.value),
-            (None, Some(Found { value: false, .. })) => UpstreamHost::Target,
+            (None, Some(Spanned { value: false, .. })) => UpstreamHost::Target,
             (None, _) => UpstreamHost::Preserved,
         };
         Forward {
@@ -158,10 +158,10 @@ impl Reader<'_> {
         let prefix = section.value("prefix", path_prefix(slashes));
         let full = section.value("path", exact_path(slashes));
         let regex = section.value("regex", pattern);
-        self.at_most_one(section, &["prefix", "path", "regex"], "a rewrite");
+        self.check_exclusive(section, &["prefix", "path", "regex"], "a rewrite");
         let replacement = self.replacement(section, regex.as_ref());
         if let Some(prefix) = prefix {
-            self.needs_prefix(&prefix.at, matches);
+            self.require_prefix(&prefix.at, matches);
             let prefix = prefix.value.trim_end_matches('/').to_owned();
             return Some(PathChange::Prefix(prefix));
         }
@@ -171,22 +171,22 @@ impl Reader<'_> {
         Some(PathChange::Regex(regex?.value, replacement?))
     }
 
-    fn replacement(self, section: &mut Section<'_>, regex: Option<&Found<Pattern>>) -> Option<Replacement> {
+    fn replacement(self, section: &mut Section<'_>, regex: Option<&Spanned<Pattern>>) -> Option<Replacement> {
         if let Some(regex) = regex {
             section.require("replacement", "set the replacement for the `regex` match");
             let read = |text: &str| {
                 // A group that comes first gets a slash where it has none.
                 if !text.starts_with(['/', '$']) || text.contains(['?', '#']) {
-                    return wrong(
+                    return fail(
                         "the replacement must start with `/` and must not contain `?` or `#`",
                         "use a path such as `/v2/$1`",
                     );
                 }
-                Replacement::try_new(text, &regex.value).or_else(|error| wrong(error.to_string(), ""))
+                Replacement::try_new(text, &regex.value).or_else(|error| fail(error.to_string(), ""))
             };
             return section.optional_value("replacement", read);
         }
-        section.expect_key("replacement");
+        section.allow_key("replacement");
         if section.has("replacement") && !section.has("regex") {
             let problem = "`replacement` requires `regex`";
             section.reject("replacement", problem, "set `regex`, or use `path`");
@@ -195,13 +195,13 @@ impl Reader<'_> {
     }
 
     /// A prefix can only be replaced where one has matched.
-    fn needs_prefix(self, at: &At, matches: &[RouteMatch]) {
+    fn require_prefix(self, at: &Location, matches: &[RouteMatch]) {
         if matches
             .iter()
             .any(|one| !matches!(one.path, PathMatch::Prefix(_) | PathMatch::Start(_)))
         {
             let problem = "routes that match by `path` or `path_regex` have no prefix to change";
-            self.report.wrong(
+            self.report.error(
                 at,
                 problem,
                 "match by `path_prefix`, or rewrite with `path` or `regex`",
@@ -211,7 +211,7 @@ impl Reader<'_> {
 
     fn redirect(self, section: &mut Section<'_>, matches: &[RouteMatch]) -> Option<Redirect> {
         if !section.has("redirect") {
-            section.expect_key("redirect");
+            section.allow_key("redirect");
             return None;
         }
         let mut section = section.section("redirect");
@@ -224,7 +224,7 @@ impl Reader<'_> {
         };
         if !section.keys().iter().any(|key| *key != "status") {
             let problem = "the redirect points to the original URL";
-            self.report.wrong(
+            self.report.error(
                 &section.at,
                 problem,
                 "set `scheme`, `host`, `port`, `path`, `prefix` or `regex`",
@@ -236,21 +236,21 @@ impl Reader<'_> {
 
     fn respond(self, section: &mut Section<'_>) -> Option<FixedResponse> {
         if !section.has("respond") {
-            section.expect_key("respond");
+            section.allow_key("respond");
             return None;
         }
         let mut section = section.section("respond");
         // `traffic` reads it, because `FixedResponse` has no field for it.
-        section.expect_key("quota");
+        section.allow_key("quota");
         let status = section.value_or("status", status, StatusCode::OK);
         let body = section.value("body", body);
         let plain = HeaderValue::from_static("text/plain; charset=utf-8");
         let content_type = section.value_or("content_type", header_value, plain);
         // RFC 9110 §15.3.5, §15.3.6, §15.4.5: these have no content.
-        let is_bare = matches!(status.as_u16(), 204 | 205 | 304);
-        if let Some(body) = body.as_ref().filter(|body| is_bare && !body.value.is_empty()) {
+        let forbids_body = matches!(status.as_u16(), 204 | 205 | 304);
+        if let Some(body) = body.as_ref().filter(|body| forbids_body && !body.value.is_empty()) {
             let problem = format!("a response with status {} cannot have a body", status.as_u16());
-            self.report.wrong(&body.at, problem, "remove it");
+            self.report.error(&body.at, problem, "remove it");
         }
         section.finish();
         Some(FixedResponse {

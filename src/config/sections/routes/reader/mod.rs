@@ -17,20 +17,20 @@ use weir_auth::AuthConfig;
 
 use super::settings as keys;
 use super::values::{
-    compared_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, pattern,
+    field_text, escaped_slashes, exact_path, host_match, matched_header, method, path_prefix, pattern,
     scheme, value_pattern,
 };
-use crate::diagnostics::error::{At, Report};
+use crate::diagnostics::error::{Location, ErrorCollector};
 use crate::model::routes::changes::{HeaderChanges, QueryChanges, ResponseChanges};
 use crate::model::routes::llm::LlmConfig;
-use crate::model::routes::policies::RouteTerms;
+use crate::model::routes::policies::RoutePolicies;
 use crate::model::routes::route::{
     Forward, HeaderMatch, PathMatch, QueryMatch, RouteAction, RouteConfig, RouteMatch, RoutingConfig,
     UpstreamHost, ValueMatch,
 };
-use crate::schema::section_reader::{Found, Section};
-use crate::sections::names::Names;
-use crate::text::scalars::{Wrong, boolean, shown, word, wrong};
+use crate::schema::section_reader::{Spanned, Section};
+use crate::sections::names::NameRegistry;
+use crate::text::scalars::{BadValue, boolean, shown, on_off, fail};
 use crate::tree::{Node, Value};
 
 /// Most matches of one route, and most conditions of a match on headers or query: what Gateway API allows.
@@ -38,9 +38,9 @@ const MATCHES_MAX: usize = 64;
 const CONDITIONS_MAX: usize = 16;
 
 /// The ways to match a path, which exclude one another.
-const PATHS: [&str; 4] = ["path", "path_prefix", "path_starts_with", "path_regex"];
+const PATH_KEYS: [&str; 4] = ["path", "path_prefix", "path_starts_with", "path_regex"];
 /// The other conditions of a match.
-const CONDITIONS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
+const CONDITION_KEYS: [&str; 5] = ["methods", "headers", "query", "scheme", "priority"];
 
 /// Reads how requests are compared with routes.
 pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
@@ -54,9 +54,9 @@ pub(crate) fn routing(root: &mut Section<'_>) -> RoutingConfig {
 
 /// What is said of all routes, and holds for each that says nothing of its own.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AllRoutes {
+pub(crate) struct RouteDefaults {
     pub(crate) auth: Option<AuthConfig>,
-    pub(crate) terms: RouteTerms,
+    pub(crate) policies: RoutePolicies,
     pub(crate) request_headers: Option<HeaderChanges>,
     pub(crate) request_query: Option<QueryChanges>,
     pub(crate) response_headers: Option<ResponseChanges>,
@@ -65,16 +65,16 @@ pub(crate) struct AllRoutes {
 /// Reads what is said of all routes.
 pub(crate) fn all_routes(
     root: &mut Section<'_>,
-    names: &mut Names,
+    names: &mut NameRegistry,
     routing: RoutingConfig,
-    report: &Report,
-) -> AllRoutes {
-    let reader = Reader { routing, report };
+    report: &ErrorCollector,
+) -> RouteDefaults {
+    let reader = RouteReader { routing, report };
     root.reject_null(&["all_routes"]);
     let mut section = root.section("all_routes");
-    let all = AllRoutes {
+    let all = RouteDefaults {
         auth: crate::sections::consumers::auth::auth(&mut section, names, report).flatten(),
-        terms: reader.terms(&mut section, &RouteTerms::default(), &mut names.upstreams_wanted),
+        policies: reader.policies(&mut section, &RoutePolicies::default(), &mut names.upstream_refs),
         request_headers: reader.header_changes(&mut section, "request_headers"),
         request_query: reader.query_changes(&mut section, "request_query"),
         response_headers: reader.response_changes(&mut section),
@@ -87,21 +87,21 @@ pub(crate) fn all_routes(
 pub(crate) fn read(
     mut section: Section<'_>,
     name: Option<String>,
-    (routing, all): (RoutingConfig, &AllRoutes),
+    (routing, all): (RoutingConfig, &RouteDefaults),
     llm: Option<&LlmConfig>,
-    upstreams: &mut Vec<Found<String>>,
-    report: &Report,
+    upstreams: &mut Vec<Spanned<String>>,
+    report: &ErrorCollector,
 ) -> Option<RouteConfig> {
-    let reader = Reader { routing, report };
+    let reader = RouteReader { routing, report };
     section.reject_null(&["hosts"]);
     let hosts = section.values("hosts", host_match);
     let matches = reader.matches(&mut section);
     let action = reader.action(&mut section, &matches, (all, llm), upstreams);
     let response_headers = reader.response_changes(&mut section);
     let response_headers = response_headers.or_else(|| all.response_headers.clone());
-    let terms = RouteTerms {
+    let terms = RoutePolicies {
         tls_passthrough: section.read(&keys::TLS_PASSTHROUGH),
-        ..reader.terms(&mut section, &all.terms, upstreams)
+        ..reader.policies(&mut section, &all.policies, upstreams)
     };
     section.finish();
     let hosts = hosts.map_or(Vec::new(), |list| list.value);
@@ -120,49 +120,49 @@ pub(crate) fn read(
 
 /// What the readers of a route's parts share.
 #[derive(Clone, Copy)]
-struct Reader<'r> {
+struct RouteReader<'r> {
     routing: RoutingConfig,
-    report: &'r Report,
+    report: &'r ErrorCollector,
 }
 
 /// A name that is read from a text.
-trait ReadName: AsRef<str> + Clone + Eq + Hash {}
+trait FieldName: AsRef<str> + Clone + Eq + Hash {}
 
-impl<N: AsRef<str> + Clone + Eq + Hash> ReadName for N {}
+impl<N: AsRef<str> + Clone + Eq + Hash> FieldName for N {}
 
 /// Reads what turns off for one route what is said of all.
-fn off(text: &str) -> Result<(), Wrong> {
-    match word(text) {
+fn parse_off(text: &str) -> Result<(), BadValue> {
+    match on_off(text) {
         "off" => Ok(()),
-        _ => wrong(
+        _ => fail(
             format!("invalid value `{}`: expected `off` or a mapping", shown(text)),
             "",
         ),
     }
 }
 
-impl Reader<'_> {
+impl RouteReader<'_> {
     /// The conditions of the section itself, or those of its `matches`.
     fn matches(self, section: &mut Section<'_>) -> Vec<RouteMatch> {
-        let has_own = PATHS.iter().chain(&CONDITIONS).any(|key| section.has(key));
+        let has_own = PATH_KEYS.iter().chain(&CONDITION_KEYS).any(|key| section.has(key));
         let own = self.route_match(section);
         let listed = section.sections("matches");
         if !section.has("matches") {
             return vec![own];
         }
         section.require_elements("matches", "add at least one match, or remove the key");
-        let at = section.at_of("matches");
+        let at = section.locate("matches");
         if has_own {
             let problem = "`matches` cannot be combined with match conditions on the route itself";
             self.report
-                .wrong(&at, problem, "move the conditions into `matches`");
+                .error(&at, problem, "move the conditions into `matches`");
         }
         check_count(self.report, &at, listed.len(), MATCHES_MAX, "matches");
         for one in section.peek("matches").into_iter().flat_map(Node::elements) {
             if one.value == Value::Null && !listed.is_empty() {
                 let remedy = "remove it, or use `path_prefix: /` to match all requests";
                 self.report
-                    .wrong(&one.at(at.key.clone()), "has an empty item", remedy);
+                    .error(&one.at(at.key.clone()), "has an empty item", remedy);
             }
         }
         let read = |mut section: Section<'_>| {
@@ -180,7 +180,7 @@ impl Reader<'_> {
         let prefix = section.value("path_prefix", path_prefix(slashes));
         let start = section.value("path_starts_with", exact_path(slashes));
         let regex = section.value("path_regex", pattern);
-        self.at_most_one(section, &PATHS, "a match");
+        self.check_exclusive(section, &PATH_KEYS, "a match");
         let methods = section.values("methods", method);
         let methods = methods.map_or(Vec::new(), |list| list.value);
         let exact = exact.map(|found| PathMatch::Exact(found.value));
@@ -196,7 +196,7 @@ impl Reader<'_> {
                 .map(|(name, value)| HeaderMatch { name, value })
                 .collect(),
             query: self
-                .conditions(section, "query", compared_text)
+                .conditions(section, "query", field_text)
                 .into_iter()
                 .map(|(name, value)| QueryMatch { name, value })
                 .collect(),
@@ -210,11 +210,11 @@ impl Reader<'_> {
         self,
         section: &mut Section<'_>,
         key: &'static str,
-        read_name: impl Fn(&str) -> Result<N, Wrong>,
+        read_name: impl Fn(&str) -> Result<N, BadValue>,
     ) -> Vec<(N, ValueMatch)> {
         let mut fields = section.section(key);
         let mut conditions = Vec::new();
-        for (name, key) in self.names(&mut fields, &read_name) {
+        for (name, key) in self.parse_names(&mut fields, &read_name) {
             let value = self.value_match(&mut fields, key);
             conditions.extend(value.map(|value| (name, value)));
         }
@@ -231,10 +231,10 @@ impl Reader<'_> {
     }
 
     /// The names that are the keys of a section, each with its key; what is no name or is one twice is reported.
-    fn names<'a, N: AsRef<str>>(
+    fn parse_names<'a, N: AsRef<str>>(
         self,
         fields: &mut Section<'a>,
-        read: impl Fn(&str) -> Result<N, Wrong>,
+        read: impl Fn(&str) -> Result<N, BadValue>,
     ) -> Vec<(N, &'a str)> {
         let mut names: Vec<(N, &'a str)> = Vec::new();
         let mut seen = HashSet::new();
@@ -243,10 +243,10 @@ impl Reader<'_> {
                 Ok(name) if seen.insert(name.as_ref().to_owned()) => names.push((name, key)),
                 Ok(_) => self
                     .report
-                    .wrong(&fields.at_of(key), "duplicate key", "remove one of them"),
-                Err(Wrong { problem, remedy }) => self.report.wrong(&fields.at_of(key), problem, remedy),
+                    .error(&fields.locate(key), "duplicate key", "remove one of them"),
+                Err(BadValue { problem, remedy }) => self.report.error(&fields.locate(key), problem, remedy),
             }
-            fields.expect_key(key);
+            fields.allow_key(key);
         }
         names
     }
@@ -254,21 +254,21 @@ impl Reader<'_> {
     /// A text to be equal to, or a section that says what else to compare with.
     fn value_match<'a>(self, fields: &mut Section<'a>, key: &'a str) -> Option<ValueMatch> {
         if !fields.is_section(key) {
-            let text = fields.value(key, compared_text)?;
+            let text = fields.value(key, field_text)?;
             return Some(ValueMatch::Exact(text.value));
         }
         let present = |text: &str| match boolean(text)? {
             true => Ok(()),
-            false => wrong("`present: false` is not supported", "use `present: true`"),
+            false => fail("`present: false` is not supported", "use `present: true`"),
         };
         let mut section = fields.section(key);
-        let exact = section.value("exact", compared_text);
+        let exact = section.value("exact", field_text);
         let regex = section.value("regex", value_pattern);
         let present = section.value("present", present);
         let kinds = ["exact", "regex", "present"];
-        self.at_most_one(&section, &kinds, "a condition");
+        self.check_exclusive(&section, &kinds, "a condition");
         if !kinds.iter().any(|kind| section.has(kind)) {
-            self.report.wrong(
+            self.report.error(
                 &section.at,
                 "empty match condition",
                 "set a value, `present: true` or `regex: …`",
@@ -280,29 +280,29 @@ impl Reader<'_> {
         exact.or(regex).or(present.map(|_| ValueMatch::Present))
     }
 
-    fn at_most_one(self, section: &Section<'_>, keys: &[&str], whole: &str) {
-        let mut written = keys.iter().filter(|key| section.has(key));
-        if let (Some(first), Some(second)) = (written.next(), written.next()) {
-            let problem = format!("{whole} cannot have both `{first}` and `{second}`");
+    fn check_exclusive(self, section: &Section<'_>, keys: &[&str], subject: &str) {
+        let mut present = keys.iter().filter(|key| section.has(key));
+        if let (Some(first), Some(second)) = (present.next(), present.next()) {
+            let problem = format!("{subject} cannot have both `{first}` and `{second}`");
             section.reject(second, problem, "remove one of them");
         }
     }
 }
 
 /// Reports more of `what` than there may be.
-pub(crate) fn check_count(report: &Report, at: &At, count: usize, most: usize, what: &str) {
-    if count > most {
-        report.wrong(
+pub(crate) fn check_count(report: &ErrorCollector, at: &Location, count: usize, max: usize, noun: &str) {
+    if count > max {
+        report.error(
             at,
-            format!("too many {what} ({count})"),
-            format!("the maximum is {most}"),
+            format!("too many {noun} ({count})"),
+            format!("the maximum is {max}"),
         );
     }
 }
 
 impl RouteConfig {
     /// The route `default`, which leads every request to `upstream`, with what is said of all routes.
-    pub(crate) fn catch_all(upstream: &str, all: &AllRoutes) -> Self {
+    pub(crate) fn catch_all(upstream: &str, all: &RouteDefaults) -> Self {
         Self {
             name: "default".to_owned(),
             hosts: Vec::new(),
@@ -322,7 +322,7 @@ impl RouteConfig {
             }),
             auth: all.auth.clone(),
             response_headers: all.response_headers.clone().unwrap_or_default(),
-            terms: all.terms.clone(),
+            terms: all.policies.clone(),
         }
     }
 }

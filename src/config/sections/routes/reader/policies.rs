@@ -2,24 +2,24 @@
 
 use http::{HeaderName, Method, StatusCode};
 
-use super::{Reader, off};
+use super::{RouteReader, parse_off};
 use crate::diagnostics::error::did_you_mean;
 use crate::model::routes::basic_auth::BasicAuth;
 use crate::model::routes::external_auth::ExternalAuth;
 use crate::model::routes::policies::{
-    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RouteTerms, SessionCookie,
+    CorrelationId, CorsConfig, IdGenerator, IpRestriction, OriginMatch, Origins, RoutePolicies, SessionCookie,
 };
 use crate::model::routes::user_agents::{AgentPattern, UserAgents};
-use crate::schema::section_reader::{Element, Found, Section};
+use crate::schema::section_reader::{ListItem, Spanned, Section};
 use crate::sections::routes::policy_settings as keys;
 use crate::sections::routes::values::{
-    changed_header, error_status, header_name, method, one_line, origin, pattern,
+    mutable_header, error_status, header_name, method, one_line, origin, pattern,
 };
 use crate::sections::syntax::network;
-use crate::text::scalars::{Wrong, shown, wrong};
+use crate::text::scalars::{BadValue, shown, fail};
 
 /// What a page may do unless its route says otherwise: every method that Weir forwards.
-const METHODS: [Method; 7] = [
+const DEFAULT_CORS_METHODS: [Method; 7] = [
     Method::GET,
     Method::HEAD,
     Method::PUT,
@@ -29,50 +29,50 @@ const METHODS: [Method; 7] = [
     Method::OPTIONS,
 ];
 
-impl Reader<'_> {
+impl RouteReader<'_> {
     /// What `section` says; what it does not say is as in `otherwise`.
-    pub(super) fn terms(
+    pub(super) fn policies(
         self,
         section: &mut Section<'_>,
-        otherwise: &RouteTerms,
-        upstreams: &mut Vec<Found<String>>,
-    ) -> RouteTerms {
-        let external_auth = self.unless_off(section, "external_auth", |_, section| {
+        defaults: &RoutePolicies,
+        upstreams: &mut Vec<Spanned<String>>,
+    ) -> RoutePolicies {
+        let external_auth = self.read_unless_off(section, "external_auth", |_, section| {
             ExternalAuth::read(section, upstreams)
         });
-        let basic_auth = self.unless_off(section, "basic_auth", |_, section| BasicAuth::read(section));
-        let cookie = self.unless_off(section, "session_cookie", |_, section| {
+        let basic_auth = self.read_unless_off(section, "basic_auth", |_, section| BasicAuth::read(section));
+        let cookie = self.read_unless_off(section, "session_cookie", |_, section| {
             SessionCookie::read(section)
         });
-        let cors = self.unless_off(section, "cors", Self::cors);
-        let restriction = self.unless_off(section, "ip_restriction", |reader, section| {
-            reader.ip_restriction(section, otherwise.ip_restriction.as_ref())
+        let cors = self.read_unless_off(section, "cors", Self::cors);
+        let restriction = self.read_unless_off(section, "ip_restriction", |reader, section| {
+            reader.ip_restriction(section, defaults.ip_restriction.as_ref())
         });
-        let correlation_id = self.unless_off(section, "correlation_id", Self::correlation_id);
-        let user_agents = self.unless_off(section, "user_agents", Self::user_agents);
+        let correlation_id = self.read_unless_off(section, "correlation_id", Self::correlation_id);
+        let user_agents = self.read_unless_off(section, "user_agents", Self::user_agents);
         let bytes_max = section.find(&keys::BODY_BYTES_MAX);
-        RouteTerms {
-            cors: cors.unwrap_or_else(|| otherwise.cors.clone()),
-            ip_restriction: restriction.unwrap_or_else(|| otherwise.ip_restriction.clone()),
-            user_agents: user_agents.unwrap_or_else(|| otherwise.user_agents.clone()),
-            body_bytes_max: bytes_max.map_or(otherwise.body_bytes_max, |found| found.value),
-            correlation_id: correlation_id.unwrap_or_else(|| otherwise.correlation_id.clone()),
-            external_auth: external_auth.unwrap_or_else(|| otherwise.external_auth.clone()),
-            basic_auth: basic_auth.unwrap_or_else(|| otherwise.basic_auth.clone()),
-            session_cookie: cookie.unwrap_or_else(|| otherwise.session_cookie.clone()),
+        RoutePolicies {
+            cors: cors.unwrap_or_else(|| defaults.cors.clone()),
+            ip_restriction: restriction.unwrap_or_else(|| defaults.ip_restriction.clone()),
+            user_agents: user_agents.unwrap_or_else(|| defaults.user_agents.clone()),
+            body_bytes_max: bytes_max.map_or(defaults.body_bytes_max, |found| found.value),
+            correlation_id: correlation_id.unwrap_or_else(|| defaults.correlation_id.clone()),
+            external_auth: external_auth.unwrap_or_else(|| defaults.external_auth.clone()),
+            basic_auth: basic_auth.unwrap_or_else(|| defaults.basic_auth.clone()),
+            session_cookie: cookie.unwrap_or_else(|| defaults.session_cookie.clone()),
             tls_passthrough: false,
         }
     }
 
     /// What `read` finds under `key`; `Some(None)` where it is `off`, `None` where nothing is said.
-    fn unless_off<T>(
+    fn read_unless_off<T>(
         self,
         section: &mut Section<'_>,
         key: &'static str,
         read: impl FnOnce(Self, &mut Section<'_>) -> Option<T>,
     ) -> Option<Option<T>> {
         if !section.is_section(key) {
-            return section.value(key, off).map(|_| None);
+            return section.value(key, parse_off).map(|_| None);
         }
         let mut inner = section.section(key);
         let found = read(self, &mut inner);
@@ -82,26 +82,26 @@ impl Reader<'_> {
 
     fn cors(self, section: &mut Section<'_>) -> Option<CorsConfig> {
         let origins = self.origins(section);
-        let methods = section.values("methods", method).map(Found::into_values);
-        let headers = section.values("headers", header_name).map(Found::into_values);
+        let methods = section.values("methods", method).map(Spanned::into_values);
+        let headers = section.values("headers", header_name).map(Spanned::into_values);
         let exposed = section
             .values("exposed_headers", header_name)
-            .map(Found::into_values);
-        let credentials = section.find(&keys::CREDENTIALS);
+            .map(Spanned::into_values);
+        let credentials = section.find(&keys::CORS_CREDENTIALS);
         if let Some(credentials) = credentials.as_ref().filter(|found| found.value)
             && origins == Origins::Any
         {
             let problem = "CORS credentials cannot be allowed for all origins";
             let remedy = "list the allowed `origins`, or remove `credentials`";
-            self.report.wrong(&credentials.at, problem, remedy);
+            self.report.error(&credentials.at, problem, remedy);
         }
         Some(CorsConfig {
             origins,
-            methods: methods.unwrap_or_else(|| METHODS.to_vec()),
+            methods: methods.unwrap_or_else(|| DEFAULT_CORS_METHODS.to_vec()),
             headers,
             exposed_headers: exposed.unwrap_or_default(),
             credentials: credentials.is_some_and(|found| found.value),
-            max_age: section.optional(&keys::MAX_AGE),
+            max_age: section.optional(&keys::CORS_MAX_AGE),
             private_network: section.read(&keys::PRIVATE_NETWORK),
             preflight_continue: section.read(&keys::PREFLIGHT_CONTINUE),
         })
@@ -112,22 +112,22 @@ impl Reader<'_> {
         let Some(elements) = section.values_or_sections("origins", origin) else {
             return Origins::Any;
         };
-        let mut these = Vec::new();
+        let mut allowed = Vec::new();
         for element in elements {
             match element {
-                Element::Value(Found { value: None, .. }) => return Origins::Any,
-                Element::Value(Found {
+                ListItem::Value(Spanned { value: None, .. }) => return Origins::Any,
+                ListItem::Value(Spanned {
                     value: Some(origin), ..
-                }) => these.push(OriginMatch::Exact(origin)),
-                Element::Section(mut section) => {
+                }) => allowed.push(OriginMatch::Exact(origin)),
+                ListItem::Section(mut section) => {
                     section.require("regex", "use an origin or `regex: …`");
                     let pattern = section.value("regex", pattern);
-                    these.extend(pattern.map(|found| OriginMatch::Regex(found.value)));
+                    allowed.extend(pattern.map(|found| OriginMatch::Regex(found.value)));
                     section.finish();
                 }
             }
         }
-        Origins::These(these)
+        Origins::These(allowed)
     }
 
     /// Returns `None` for an empty denylist. `inherited` is the restriction of `all_routes`, which this one replaces.
@@ -157,16 +157,16 @@ impl Reader<'_> {
         }
         let allow = section
             .values("allow", network)
-            .map(Found::into_values)
+            .map(Spanned::into_values)
             .unwrap_or_default();
         let deny = section
             .values("deny", network)
-            .map(Found::into_values)
+            .map(Spanned::into_values)
             .unwrap_or_default();
         if !section.has("allow") && !section.has("deny") {
             let remedy = "add CIDR ranges to `allow` or `deny`";
             self.report
-                .wrong(&section.at, "the IP restriction is empty", remedy);
+                .error(&section.at, "the IP restriction is empty", remedy);
         }
         let restricts = !(allow.is_empty() && deny.is_empty());
         restricts.then_some(IpRestriction {
@@ -179,22 +179,22 @@ impl Reader<'_> {
 
     fn user_agents(self, section: &mut Section<'_>) -> Option<UserAgents> {
         let allowed = |text: &str| match text {
-            "" => wrong("an empty pattern would allow every user agent", "remove it"),
+            "" => fail("an empty pattern would allow every user agent", "remove it"),
             text => agent_pattern(text),
         };
         let allow = section
             .values("allow", allowed)
-            .map(Found::into_values)
+            .map(Spanned::into_values)
             .unwrap_or_default();
         let deny = section
             .values("deny", agent_pattern)
-            .map(Found::into_values)
+            .map(Spanned::into_values)
             .unwrap_or_default();
         let deny_robots = section.read(&keys::DENY_ROBOTS);
         if deny.is_empty() && !deny_robots {
             let remedy = "add patterns to `deny`, or set `deny_robots: true`";
             self.report
-                .wrong(&section.at, "the user agent filter denies nothing", remedy);
+                .error(&section.at, "the user agent filter denies nothing", remedy);
         }
         Some(UserAgents {
             allow,
@@ -206,29 +206,29 @@ impl Reader<'_> {
     fn correlation_id(self, section: &mut Section<'_>) -> Option<CorrelationId> {
         let name = HeaderName::from_static("x-correlation-id");
         Some(CorrelationId {
-            header: section.value_or("header", changed_header, name),
+            header: section.value_or("header", mutable_header, name),
             generator: section.value_or("generator", generator, IdGenerator::default()),
-            echo: section.read(&keys::ECHO),
+            echo: section.read(&keys::ECHO_ID),
         })
     }
 }
 
-fn agent_pattern(text: &str) -> Result<AgentPattern, Wrong> {
+fn agent_pattern(text: &str) -> Result<AgentPattern, BadValue> {
     AgentPattern::try_new(text).or_else(|error| {
-        wrong(
+        fail(
             format!("invalid regular expression `{}`: {error}", shown(text)),
             "",
         )
     })
 }
 
-fn generator(text: &str) -> Result<IdGenerator, Wrong> {
+fn generator(text: &str) -> Result<IdGenerator, BadValue> {
     let known = [IdGenerator::Uuid, IdGenerator::Counter];
     let found = known.into_iter().find(|generator| generator.name() == text);
     found.map_or_else(
         || {
             let remedy = did_you_mean(text, ["uuid", "counter"]);
-            wrong(
+            fail(
                 format!(
                     "invalid generator `{}`: expected `uuid` or `counter`",
                     shown(text)

@@ -12,8 +12,8 @@ use stateright::{Model, Property};
 use weir_rules::UnixMillis;
 
 use super::super::roster::{Roster, RosterConfig};
-use super::Part;
-use crate::bounded::safety_rules::Rules;
+use super::Shared;
+use crate::bounded::safety_rules::SafetyRules;
 use crate::replica::{Generation, ReplicaId};
 use state::{Replica, State};
 
@@ -39,16 +39,16 @@ struct Scenario {
     crashes: usize,
     forgets: usize,
     /// Shares may be taken at any time within a window, not only at its start.
-    lazy: bool,
+    takes_late: bool,
     /// A restart may come while the former process still runs, and does not retire it.
-    zombies: bool,
+    has_zombies: bool,
     /// Joiners may boot without having heard of anybody.
-    unaware: bool,
+    boots_isolated: bool,
     /// Of one owner's records only the newest may still arrive.
     newest_only: bool,
     /// How many must be able to share one window, at best.
-    together: usize,
-    rules: Rules,
+    sharers_min: usize,
+    rules: SafetyRules,
 }
 
 impl Default for Scenario {
@@ -63,12 +63,12 @@ impl Default for Scenario {
             leaves: 0,
             crashes: 0,
             forgets: 0,
-            lazy: false,
-            zombies: false,
-            unaware: false,
+            takes_late: false,
+            has_zombies: false,
+            boots_isolated: false,
             newest_only: false,
-            together: 2,
-            rules: Rules::ALL,
+            sharers_min: 2,
+            rules: SafetyRules::ALL,
         }
     }
 }
@@ -82,12 +82,12 @@ enum Action {
         ahead: u64,
         contact: Option<usize>,
     },
-    Hear {
+    Receive {
         replica: usize,
         owner: usize,
         version: u64,
     },
-    Take {
+    TakeShare {
         replica: usize,
     },
     Leave {
@@ -109,7 +109,7 @@ impl Scenario {
             min_roster: self.min_roster,
             listen: Duration::ZERO,
             strict_start: true,
-            retire_on_restart: !self.zombies,
+            retire_on_restart: !self.has_zombies,
             forget_after: None,
         };
         Roster::new(id.clone(), config).with_rules(self.rules)
@@ -126,7 +126,7 @@ impl Scenario {
         }
     }
 
-    fn former(&self, replica: usize) -> impl Iterator<Item = usize> {
+    fn predecessors(&self, replica: usize) -> impl Iterator<Item = usize> {
         (0..replica).filter(move |former| self.nodes[*former] == self.nodes[replica])
     }
 
@@ -135,21 +135,21 @@ impl Scenario {
         // The clock of one machine does not go back over a restart: generations rise.
         let done = |former: usize| {
             let former = &state.replicas[former];
-            former.booted && (self.zombies || former.roster.is_none()) && former.id.as_ref() < Some(&id)
+            former.has_booted && (self.has_zombies || former.roster.is_none()) && former.id.as_ref() < Some(&id)
         };
-        !state.replicas[replica].booted && self.former(replica).all(done)
+        !state.replicas[replica].has_booted && self.predecessors(replica).all(done)
     }
 
-    fn boots(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
+    fn add_boots(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
         for ahead in (0..=self.skew).filter(|ahead| self.may_boot(state, replica, *ahead)) {
-            if self.unaware {
+            if self.boots_isolated {
                 actions.push(Action::Boot {
                     replica,
                     ahead,
                     contact: None,
                 });
             } else {
-                let contacts = (0..self.nodes.len()).filter(|contact| state.runs(*contact));
+                let contacts = (0..self.nodes.len()).filter(|contact| state.is_running(*contact));
                 actions.extend(contacts.map(|contact| Action::Boot {
                     replica,
                     ahead,
@@ -159,15 +159,15 @@ impl Scenario {
         }
     }
 
-    fn running(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
+    fn add_actions(&self, state: &State, replica: usize, actions: &mut Vec<Action>) {
         for owner in (0..self.nodes.len()).filter(|owner| *owner != replica) {
-            let held = state.held(replica, owner);
+            let held = state.held_version(replica, owner);
             let newer = state.replicas[owner]
                 .published
                 .iter()
                 .map(|r| r.version)
                 .filter(|v| *v > held);
-            let hear = |version| Action::Hear {
+            let hear = |version| Action::Receive {
                 replica,
                 owner,
                 version,
@@ -177,7 +177,7 @@ impl Scenario {
             } else {
                 actions.extend(newer.map(hear));
             }
-            if state.forgets < self.forgets && state.replicas[owner].booted && !state.runs(owner) {
+            if state.forgets < self.forgets && state.replicas[owner].has_booted && !state.is_running(owner) {
                 actions.push(Action::Forget { replica, gone: owner });
             }
         }
@@ -191,29 +191,29 @@ impl Scenario {
         if state.crashes < self.crashes {
             actions.push(Action::Crash { replica });
         }
-        if self.lazy && state.clock(replica).0 >= self.window * TICK {
-            actions.push(Action::Take { replica });
+        if self.takes_late && state.clock(replica).0 >= self.window * TICK {
+            actions.push(Action::TakeShare { replica });
         }
     }
 
     fn tick(&self, state: &mut State) {
         state.now += 1;
-        let running: Vec<_> = (0..self.nodes.len())
-            .filter(|replica| state.runs(*replica))
+        let add_actions: Vec<_> = (0..self.nodes.len())
+            .filter(|replica| state.is_running(*replica))
             .collect();
-        for replica in running {
+        for replica in add_actions {
             let clock = state.clock(replica).0 / TICK;
             let start = clock - clock % self.window;
             if start == clock {
                 // Only the window that begins is open: the former's decisions and departed are let go.
-                state.with(replica, |roster, now| {
+                state.update(replica, |roster, now| {
                     roster.retain(&[UnixMillis(start * TICK)], now);
                 });
-                if !self.lazy && start > 0 {
-                    state.take(replica, start);
+                if !self.takes_late && start > 0 {
+                    state.take_share(replica, start);
                 }
             } else {
-                state.with(replica, |roster, now| roster.handle_tick(now));
+                state.update(replica, |roster, now| roster.handle_tick(now));
             }
         }
     }
@@ -236,18 +236,18 @@ impl Model for Scenario {
         }
         let records: Vec<_> = ids
             .iter()
-            .map(|id| self.roster(id).joined(&ids).record().clone())
+            .map(|id| self.roster(id).with_members(&ids).record().clone())
             .collect();
         let build = |ahead: Vec<u64>| {
             let member = |replica: usize| {
-                let mut roster = self.roster(&ids[replica]).joined(&ids);
+                let mut roster = self.roster(&ids[replica]).with_members(&ids);
                 for (id, record) in ids.iter().zip(&records) {
                     roster.handle_record(id, record, UnixMillis(ahead[replica] * TICK));
                 }
                 let published = vec![roster.record().clone()];
                 let (roster, id) = (Some(roster), Some(ids[replica].clone()));
-                Part::new(Replica {
-                    booted: true,
+                Shared::new(Replica {
+                    has_booted: true,
                     ahead: ahead[replica],
                     roster,
                     id,
@@ -255,13 +255,13 @@ impl Model for Scenario {
                 })
             };
             let absent = Replica {
-                booted: false,
+                has_booted: false,
                 ahead: 0,
                 roster: None,
                 id: None,
                 published: Vec::new(),
             };
-            let absent = vec![Part::new(absent); self.nodes.len() - self.members];
+            let absent = vec![Shared::new(absent); self.nodes.len() - self.members];
             let replicas = (0..self.members).map(member).chain(absent).collect();
             State {
                 now: 0,
@@ -277,10 +277,10 @@ impl Model for Scenario {
 
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         for replica in 0..self.nodes.len() {
-            if state.runs(replica) {
-                self.running(state, replica, actions);
+            if state.is_running(replica) {
+                self.add_actions(state, replica, actions);
             } else {
-                self.boots(state, replica, actions);
+                self.add_boots(state, replica, actions);
             }
         }
         if state.now < self.horizon {
@@ -301,8 +301,8 @@ impl Model for Scenario {
                 let roster = self.roster(&id);
                 let published = vec![roster.record().clone()];
                 let (roster, id) = (Some(roster), Some(id));
-                state.replicas[replica] = Part::new(Replica {
-                    booted: true,
+                state.replicas[replica] = Shared::new(Replica {
+                    has_booted: true,
                     ahead,
                     roster,
                     id,
@@ -310,21 +310,21 @@ impl Model for Scenario {
                 });
                 if let Some(contact) = contact {
                     let version = state.replicas[contact].published.last()?.version;
-                    state.hear(replica, contact, version);
+                    state.receive(replica, contact, version);
                 }
             }
-            Action::Hear {
+            Action::Receive {
                 replica,
                 owner,
                 version,
-            } => state.hear(replica, owner, version),
-            Action::Take { replica } => {
+            } => state.receive(replica, owner, version),
+            Action::TakeShare { replica } => {
                 let clock = state.clock(replica).0 / TICK;
-                state.take(replica, clock - clock % self.window);
+                state.take_share(replica, clock - clock % self.window);
             }
             Action::Leave { replica } => {
                 state.leaves += 1;
-                state.with(replica, Roster::leave);
+                state.update(replica, Roster::leave);
             }
             Action::Crash { replica } => {
                 state.crashes += 1;
@@ -333,10 +333,10 @@ impl Model for Scenario {
             Action::Forget { replica, gone } => {
                 state.forgets += 1;
                 let node = state.replicas[gone].id.clone()?.node;
-                state.with(replica, |roster, clock| roster.forget(&node, clock));
+                state.update(replica, |roster, clock| roster.forget(&node, clock));
             }
         }
-        state.settle(self);
+        state.canonicalize(self);
         (state != *last).then_some(state)
     }
 
@@ -354,7 +354,7 @@ impl Model for Scenario {
                     state
                         .taken
                         .values()
-                        .any(|(takers, sums)| *takers >= model.together && *sums == whole)
+                        .any(|(takers, sums)| *takers >= model.sharers_min && *sums == whole)
                 },
             ),
         ]

@@ -6,14 +6,14 @@ use weir_rules::{KeyHash, UnixMillis, Window};
 
 use super::super::super::roster::Roster;
 use super::super::super::{Membership, RosterRecord};
-use super::super::Part;
+use super::super::Shared;
 use super::{LIMITS, Scenario, TICK};
 use crate::replica::ReplicaId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct State {
     pub(super) now: u64,
-    pub(super) replicas: Vec<Part<Replica>>,
+    pub(super) replicas: Vec<Shared<Replica>>,
     /// Per window start: how many took a share, and the sum of the shares of each of [`LIMITS`].
     pub(super) taken: BTreeMap<u64, (usize, [u64; 3])>,
     pub(super) leaves: usize,
@@ -23,7 +23,7 @@ pub(super) struct State {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Replica {
-    pub(super) booted: bool,
+    pub(super) has_booted: bool,
     /// How far its clock is ahead.
     pub(super) ahead: u64,
     /// While the process runs.
@@ -37,7 +37,7 @@ impl State {
     }
 
     /// Lets a replica's roster change, and publishes what comes of it.
-    pub(super) fn with<R>(&mut self, replica: usize, change: impl FnOnce(&mut Roster, UnixMillis) -> R) -> R {
+    pub(super) fn update<R>(&mut self, replica: usize, change: impl FnOnce(&mut Roster, UnixMillis) -> R) -> R {
         let clock = self.clock(replica);
         self.replicas[replica].change(|state| {
             let roster = state.roster.as_mut().expect("actions are of running processes");
@@ -54,23 +54,23 @@ impl State {
         })
     }
 
-    pub(super) fn hear(&mut self, replica: usize, owner: usize, version: u64) {
+    pub(super) fn receive(&mut self, replica: usize, owner: usize, version: u64) {
         let id = self.replicas[owner].id.clone().expect("who published has booted");
         let record = self.replicas[owner]
             .published
             .iter()
             .find(|record| record.version == version);
         let record = record.expect("actions name published versions").clone();
-        self.with(replica, |roster, clock| roster.handle_record(&id, &record, clock));
+        self.update(replica, |roster, clock| roster.handle_record(&id, &record, clock));
     }
 
-    pub(super) fn take(&mut self, replica: usize, start: u64) {
+    pub(super) fn take_share(&mut self, replica: usize, start: u64) {
         let open = [UnixMillis(start * TICK)];
         let before = self.replicas[replica]
             .roster
             .as_ref()
             .map_or(0, |roster| roster.decided().count());
-        let taken = self.with(replica, |roster, clock| {
+        let taken = self.update(replica, |roster, clock| {
             let taken = roster.take(open[0], clock);
             (taken, roster.decided().count())
         });
@@ -85,27 +85,27 @@ impl State {
         }
     }
 
-    pub(super) fn held(&self, replica: usize, owner: usize) -> u64 {
+    pub(super) fn held_version(&self, replica: usize, owner: usize) -> u64 {
         let (roster, id) = (&self.replicas[replica].roster, &self.replicas[owner].id);
-        let held = roster
+        let held_version = roster
             .as_ref()
             .zip(id.as_ref())
             .map(|(roster, id)| roster.held_version(id));
-        held.unwrap_or(0)
+        held_version.unwrap_or(0)
     }
 
     /// Drops what no step can see any more, so that states which differ only in it are one.
-    pub(super) fn settle(&mut self, scenario: &Scenario) {
+    pub(super) fn canonicalize(&mut self, scenario: &Scenario) {
         let now = self.now;
-        let length = if scenario.lazy { scenario.window } else { 0 };
+        let length = if scenario.takes_late { scenario.window } else { 0 };
         self.taken.retain(|start, _| now <= start + length);
         for owner in 0..self.replicas.len() {
             let may_hear = |replica: &usize| {
-                *replica != owner && (!self.replicas[*replica].booted || self.runs(*replica))
+                *replica != owner && (!self.replicas[*replica].has_booted || self.is_running(*replica))
             };
             let least = (0..self.replicas.len())
                 .filter(may_hear)
-                .map(|replica| self.held(replica, owner))
+                .map(|replica| self.held_version(replica, owner))
                 .min();
             let last = self.replicas[owner]
                 .published
@@ -119,14 +119,14 @@ impl State {
         }
     }
 
-    pub(super) fn marked(&self, replica: usize) -> bool {
+    pub(super) fn is_leaving(&self, replica: usize) -> bool {
         self.replicas[replica]
             .published
             .last()
             .is_some_and(|record| record.leaving_at.is_some())
     }
 
-    pub(super) fn runs(&self, replica: usize) -> bool {
+    pub(super) fn is_running(&self, replica: usize) -> bool {
         self.replicas[replica].roster.is_some()
     }
 }

@@ -1,11 +1,11 @@
-use super::super::{holds, violates, walks};
+use super::super::{assert_holds, assert_violates, random_walks};
 use super::{SAFE, Scenario};
-use crate::bounded::safety_rules::Rules;
+use crate::bounded::safety_rules::SafetyRules;
 
 fn join() -> Scenario {
     Scenario {
         nodes: vec!['a', 'b', 'c'],
-        together: 3,
+        sharers_min: 3,
         ..Scenario::default()
     }
 }
@@ -22,7 +22,7 @@ fn restart() -> Scenario {
 fn founding() -> Scenario {
     Scenario {
         members: 0,
-        unaware: true,
+        boots_isolated: true,
         min_roster: 2,
         ..Scenario::default()
     }
@@ -30,7 +30,7 @@ fn founding() -> Scenario {
 
 #[test]
 fn members_that_leave_never_leave_more_than_the_limit() {
-    holds(
+    assert_holds(
         "leave",
         &Scenario {
             leaves: 1,
@@ -39,11 +39,11 @@ fn members_that_leave_never_leave_more_than_the_limit() {
             ..Scenario::default()
         },
     );
-    holds(
+    assert_holds(
         "leave, lazy",
         &Scenario {
             leaves: 1,
-            lazy: true,
+            takes_late: true,
             ..Scenario::default()
         },
     );
@@ -51,8 +51,8 @@ fn members_that_leave_never_leave_more_than_the_limit() {
 
 #[test]
 fn a_joiner_never_adds_more_than_the_limit() {
-    holds("join", &join());
-    holds(
+    assert_holds("join", &join());
+    assert_holds(
         "join, leave",
         &Scenario {
             leaves: 1,
@@ -60,10 +60,10 @@ fn a_joiner_never_adds_more_than_the_limit() {
             ..join()
         },
     );
-    holds(
+    assert_holds(
         "join, lazy",
         &Scenario {
-            lazy: true,
+            takes_late: true,
             newest_only: true,
             ..join()
         },
@@ -72,14 +72,14 @@ fn a_joiner_never_adds_more_than_the_limit() {
 
 #[test]
 fn a_restart_never_adds_more_than_the_limit() {
-    holds(
+    assert_holds(
         "restart",
         &Scenario {
             horizon: 6,
             ..restart()
         },
     );
-    holds(
+    assert_holds(
         "restart, leave",
         &Scenario {
             leaves: 1,
@@ -87,11 +87,11 @@ fn a_restart_never_adds_more_than_the_limit() {
             ..restart()
         },
     );
-    holds(
+    assert_holds(
         "zombie",
         &Scenario {
             crashes: 0,
-            zombies: true,
+            has_zombies: true,
             newest_only: true,
             ..restart()
         },
@@ -100,8 +100,8 @@ fn a_restart_never_adds_more_than_the_limit() {
 
 #[test]
 fn founders_never_begin_with_more_than_the_limit() {
-    holds("founding", &founding());
-    holds(
+    assert_holds("founding", &founding());
+    assert_holds(
         "founding of three",
         &Scenario {
             nodes: vec!['a', 'b', 'c'],
@@ -114,10 +114,10 @@ fn founders_never_begin_with_more_than_the_limit() {
         nodes: vec!['a', 'a'],
         min_roster: 1,
         crashes: 1,
-        together: 1,
+        sharers_min: 1,
         ..founding()
     };
-    holds(
+    assert_holds(
         "founder of one, restart",
         &Scenario {
             horizon: 7,
@@ -135,11 +135,11 @@ fn forgetting_a_crashed_member_never_adds_more_than_the_limit() {
         newest_only: true,
         ..join()
     };
-    holds(
+    assert_holds(
         "forget",
         &Scenario {
             skew: 0,
-            together: 2,
+            sharers_min: 2,
             ..forget
         },
     );
@@ -153,12 +153,12 @@ fn larger_clusters_never_exceed_the_limit() {
         horizon: 6,
         ..Scenario::default()
     };
-    let walk = |name, scenario: Scenario| walks(name, &scenario, |_| {});
+    let walk = |name, scenario: Scenario| random_walks(name, &scenario, |_| {});
     walk(
         "two join, two leave",
         Scenario {
             leaves: 2,
-            together: 2,
+            sharers_min: 2,
             ..four.clone()
         },
     );
@@ -166,7 +166,7 @@ fn larger_clusters_never_exceed_the_limit() {
         "two join, two leave, lazy",
         Scenario {
             leaves: 2,
-            lazy: true,
+            takes_late: true,
             ..four.clone()
         },
     );
@@ -185,7 +185,7 @@ fn larger_clusters_never_exceed_the_limit() {
     );
     let founding = Scenario {
         members: 0,
-        unaware: true,
+        boots_isolated: true,
         horizon: 8,
         ..four
     };
@@ -193,7 +193,7 @@ fn larger_clusters_never_exceed_the_limit() {
         "founding of four",
         Scenario {
             leaves: 1,
-            together: 3,
+            sharers_min: 3,
             ..founding
         },
     );
@@ -203,8 +203,8 @@ fn larger_clusters_never_exceed_the_limit() {
 fn after_faults_end_every_live_node_shares_again_within_three_windows() {
     let heals = |name, scenario: Scenario| {
         let (mut shared, mut worst) = (0, 0);
-        walks(name, &scenario, |state| {
-            if let Some(able) = scenario.able(&state) {
+        random_walks(name, &scenario, |state| {
+            if let Some(able) = scenario.eligible(&state) {
                 let windows = scenario.windows_to_share(state.clone(), &able);
                 worst = worst
                     .max(windows.unwrap_or_else(|| panic!("{name}: {able:?} never share after {state:#?}")));
@@ -230,20 +230,20 @@ fn after_faults_end_every_live_node_shares_again_within_three_windows() {
 
 #[test]
 fn without_from_a_joiner_counts_in_a_window_that_did_not_count_it() {
-    let rules = Rules {
-        from: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        listed_before: false,
+        ..SafetyRules::ALL
     };
-    violates("no from", SAFE, Scenario { rules, ..join() });
+    assert_violates("no from", SAFE, Scenario { rules, ..join() });
 }
 
 #[test]
 fn without_until_a_leaver_is_not_counted_in_the_window_it_spent_in() {
-    let rules = Rules {
-        until: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        count_departed: false,
+        ..SafetyRules::ALL
     };
-    violates(
+    assert_violates(
         "no until",
         SAFE,
         Scenario {
@@ -256,9 +256,9 @@ fn without_until_a_leaver_is_not_counted_in_the_window_it_spent_in() {
 
 #[test]
 fn without_the_skew_after_boot_a_restart_spends_again() {
-    let rules = Rules {
-        skew: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        wait_for_skew: false,
+        ..SafetyRules::ALL
     };
     let alone = Scenario {
         nodes: vec!['a', 'a'],
@@ -266,25 +266,25 @@ fn without_the_skew_after_boot_a_restart_spends_again() {
         crashes: 1,
         ..founding()
     };
-    violates("no + S", SAFE, Scenario { rules, ..alone });
+    assert_violates("no + S", SAFE, Scenario { rules, ..alone });
 }
 
 #[test]
 fn without_gathering_two_founders_each_take_the_whole() {
-    let rules = Rules {
-        gathering: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        min_roster: false,
+        ..SafetyRules::ALL
     };
-    violates("no gathering", SAFE, Scenario { rules, ..founding() });
+    assert_violates("no gathering", SAFE, Scenario { rules, ..founding() });
 }
 
 #[test]
 fn without_its_own_mark_a_leaver_takes_what_others_share() {
-    let rules = Rules {
-        leaving: false,
-        ..Rules::ALL
+    let rules = SafetyRules {
+        stop_on_leave: false,
+        ..SafetyRules::ALL
     };
-    violates(
+    assert_violates(
         "no leaving",
         SAFE,
         Scenario {

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-use weir_rules::{Hits, KeyHash, Now, Rule, Significance, SyncMode, UnixMillis, Window};
+use weir_rules::{Hits, KeyHash, Now, Rule, SendThresholds, SyncMode, UnixMillis, Window};
 
 use crate::bounded::{Membership, ShareTable};
-use crate::decide::{Charge, Limiter, Outcome, Waiting, Woken};
+use crate::decide::{Charge, Limiter, Outcome, WaitHandle, WakeReason};
 use crate::gossip::{Replication, ReplicationConfig};
 use crate::replica::{Generation, ReplicaId};
 
@@ -24,23 +24,23 @@ pub(crate) const WINDOW: Window = Window {
     end: UnixMillis(START.0 + 60_000),
 };
 /// How long a request waits for rights.
-const PATIENCE: Duration = Duration::from_millis(20);
+const TOKEN_WAIT: Duration = Duration::from_millis(20);
 const STEP: Duration = Duration::from_millis(1);
 
 /// What goes wrong on the way.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Faults {
     /// Of a hundred frames, so many are lost, and so many come twice.
-    pub(crate) lost: u32,
-    pub(crate) repeated: u32,
+    pub(crate) loss_percent: u32,
+    pub(crate) duplicate_percent: u32,
     /// Longest way of a frame, in milliseconds; the shortest is one.
-    pub(crate) delay_max: u64,
+    pub(crate) delay_max_millis: u64,
 }
 
 pub(crate) const HEALTHY: Faults = Faults {
-    lost: 0,
-    repeated: 0,
-    delay_max: 1,
+    loss_percent: 0,
+    duplicate_percent: 0,
+    delay_max_millis: 1,
 };
 
 pub(crate) struct Node {
@@ -48,8 +48,8 @@ pub(crate) struct Node {
     pub(crate) core: Replication,
     pub(crate) shares: Arc<ShareTable>,
     /// Its wall clock is so many milliseconds ahead.
-    pub(crate) skew: i64,
-    pub(crate) alive: bool,
+    pub(crate) skew_millis: i64,
+    pub(crate) is_alive: bool,
 }
 
 /// A request that waits.
@@ -57,12 +57,12 @@ struct Waiter<'a> {
     node: usize,
     charge: Charge,
     deadline: Duration,
-    waiting: Pin<Box<Waiting<'a>>>,
+    waiting: Pin<Box<WaitHandle<'a>>>,
 }
 
 /// What became of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Tally {
+pub(crate) struct RequestCounts {
     pub(crate) admitted: u64,
     pub(crate) waited: u64,
     pub(crate) timed_out: u64,
@@ -75,13 +75,13 @@ pub(crate) struct TestCluster<'a> {
     pub(crate) nodes: Vec<Node>,
     pub(crate) faults: Faults,
     /// Frames go from the first to the second and do not arrive.
-    pub(crate) cuts: Vec<(usize, usize)>,
-    pub(crate) at: Duration,
-    pub(crate) tally: Tally,
+    pub(crate) cut_links: Vec<(usize, usize)>,
+    pub(crate) elapsed: Duration,
+    pub(crate) tally: RequestCounts,
     pub(crate) rng: SmallRng,
     limit: u64,
     waiters: Vec<Waiter<'a>>,
-    wire: Vec<(Duration, usize, Vec<u8>)>,
+    in_transit: Vec<(Duration, usize, Vec<u8>)>,
     admitted: BTreeMap<u128, u64>,
 }
 
@@ -89,7 +89,7 @@ pub(crate) struct TestCluster<'a> {
 pub(crate) fn limiters(count: usize, limit: u64) -> Vec<Limiter> {
     let limiter = |_| {
         let rule = Rule::new("a", [format!("{limit}/minute").parse().unwrap()]);
-        Limiter::new(vec![rule], SyncMode::Bounded, Significance::default(), 1 << 12)
+        Limiter::new(vec![rule], SyncMode::Bounded, SendThresholds::default(), 1 << 12)
     };
     (0..count).map(limiter).collect()
 }
@@ -115,31 +115,31 @@ impl<'a> TestCluster<'a> {
                 id,
                 core,
                 shares,
-                skew: 0,
-                alive: true,
+                skew_millis: 0,
+                is_alive: true,
             }
         };
         let mut cluster = Self {
             nodes: limiters.iter().enumerate().map(node).collect(),
             limiters,
             faults: HEALTHY,
-            cuts: Vec::new(),
-            at: Duration::from_secs(1),
-            tally: Tally::default(),
+            cut_links: Vec::new(),
+            elapsed: Duration::from_secs(1),
+            tally: RequestCounts::default(),
             rng: SmallRng::seed_from_u64(seed),
             limit,
             waiters: Vec::new(),
-            wire: Vec::new(),
+            in_transit: Vec::new(),
             admitted: BTreeMap::new(),
         };
-        cluster.announce();
+        cluster.announce_members();
         cluster
     }
 
     /// Everybody takes its share of the window among all who live.
-    pub(crate) fn decide_all(&mut self) {
+    pub(crate) fn take_all_shares(&mut self) {
         for index in 0..self.nodes.len() {
-            self.decide(index);
+            self.take_share(index);
         }
     }
 
@@ -148,7 +148,7 @@ impl<'a> TestCluster<'a> {
         Arc::new(Membership::try_new(START, &self.nodes[holder].id, members).unwrap())
     }
 
-    pub(crate) fn decide(&mut self, index: usize) {
+    pub(crate) fn take_share(&mut self, index: usize) {
         let membership = self.membership(index);
         let node = &mut self.nodes[index];
         node.shares.replace([membership]);
@@ -156,19 +156,19 @@ impl<'a> TestCluster<'a> {
     }
 
     pub(crate) fn now(&self, node: usize) -> Now {
-        let wall = START.0 + (self.at - Duration::from_secs(1)).as_millis() as u64;
+        let wall = START.0 + (self.elapsed - Duration::from_secs(1)).as_millis() as u64;
         Now {
-            monotonic: self.at,
-            wall: UnixMillis(wall.checked_add_signed(self.nodes[node].skew).unwrap()),
+            monotonic: self.elapsed,
+            wall: UnixMillis(wall.checked_add_signed(self.nodes[node].skew_millis).unwrap()),
         }
     }
 
     /// Tells every node who lives.
-    pub(crate) fn announce(&mut self) {
+    pub(crate) fn announce_members(&mut self) {
         for index in 0..self.nodes.len() {
             let live = self.nodes.iter().enumerate();
             let live: Vec<_> = live
-                .filter(|(other, node)| *other != index && node.alive)
+                .filter(|(other, node)| *other != index && node.is_alive)
                 .map(|(other, node)| (node.id.clone(), address(other)))
                 .collect();
             let now = self.now(index);
@@ -194,7 +194,7 @@ impl<'a> TestCluster<'a> {
         };
         let now = self.now(node);
         let decision = self.limiters[node].check(&[charge], now.wall);
-        if self.note(&charge, decision.outcome) {
+        if self.record_outcome(&charge, decision.outcome) {
             return;
         }
         let Some(waiting) = self.limiters[node].waiting().enter(&decision.short) else {
@@ -204,7 +204,7 @@ impl<'a> TestCluster<'a> {
         let waiter = Waiter {
             node,
             charge,
-            deadline: self.at + PATIENCE,
+            deadline: self.elapsed + TOKEN_WAIT,
             waiting: Box::pin(waiting),
         };
         if decision.short.is_empty() {
@@ -216,10 +216,10 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Counts what was admitted, apart from those who admit.
-    fn note(&mut self, charge: &Charge, outcome: Outcome) -> bool {
+    fn record_outcome(&mut self, charge: &Charge, outcome: Outcome) -> bool {
         let is_admitted = outcome == Outcome::Admitted;
         if is_admitted {
-            let key = charge.key.0.wrapping_mul(inverse());
+            let key = charge.key.0.wrapping_mul(multiplier_inverse());
             let sum = self.admitted.entry(key).or_default();
             *sum += u64::from(charge.hits.get());
             assert!(*sum <= self.limit, "{sum} of {} for {key}", self.limit);
@@ -232,7 +232,7 @@ impl<'a> TestCluster<'a> {
     fn try_again(&mut self, waiter: Waiter<'a>) -> Option<Waiter<'a>> {
         let now = self.now(waiter.node);
         let decision = self.limiters[waiter.node].check(&[waiter.charge], now.wall);
-        if self.note(&waiter.charge, decision.outcome) {
+        if self.record_outcome(&waiter.charge, decision.outcome) {
             return None;
         }
         if decision.short.is_empty() {
@@ -247,9 +247,9 @@ impl<'a> TestCluster<'a> {
         let mut context = Context::from_waker(Waker::noop());
         for mut waiter in std::mem::take(&mut self.waiters) {
             match waiter.waiting.as_mut().poll(&mut context) {
-                Poll::Ready(Woken::Exhausted) => self.tally.exhausted += 1,
-                _ if self.at >= waiter.deadline => self.tally.timed_out += 1,
-                Poll::Ready(Woken::Retry) => {
+                Poll::Ready(WakeReason::Exhausted) => self.tally.exhausted += 1,
+                _ if self.elapsed >= waiter.deadline => self.tally.timed_out += 1,
+                Poll::Ready(WakeReason::Retry) => {
                     if let Some(waiter) = self.try_again(waiter) {
                         self.waiters.push(waiter);
                     }
@@ -261,21 +261,21 @@ impl<'a> TestCluster<'a> {
 
     /// A millisecond passes: what is due arrives, cores and waiters have their turn.
     pub(crate) fn step(&mut self) {
-        self.at += STEP;
+        self.elapsed += STEP;
         let due;
-        (due, self.wire) = std::mem::take(&mut self.wire)
+        (due, self.in_transit) = std::mem::take(&mut self.in_transit)
             .into_iter()
-            .partition(|(at, ..)| *at <= self.at);
+            .partition(|(at, ..)| *at <= self.elapsed);
         for (_, to, frame) in due {
             let now = self.now(to);
-            if self.nodes[to].alive {
+            if self.nodes[to].is_alive {
                 self.nodes[to].core.handle_datagram(&frame, now).unwrap();
             }
         }
         for index in 0..self.nodes.len() {
             let now = self.now(index);
             let node = &mut self.nodes[index];
-            if !node.alive {
+            if !node.is_alive {
                 continue;
             }
             node.core.handle_local_change(now);
@@ -295,17 +295,17 @@ impl<'a> TestCluster<'a> {
     fn send(&mut self, from: usize, to: usize, payload: &[u8]) {
         assert!(payload.len() <= ReplicationConfig::default().frame_bytes_max);
         let copies = match self.rng.random_range(0..100) {
-            chance if chance < self.faults.lost => 0,
-            chance if chance < self.faults.lost + self.faults.repeated => 2,
+            chance if chance < self.faults.loss_percent => 0,
+            chance if chance < self.faults.loss_percent + self.faults.duplicate_percent => 2,
             _ => 1,
         };
-        if self.cuts.contains(&(from, to)) {
+        if self.cut_links.contains(&(from, to)) {
             return;
         }
         for _ in 0..copies {
-            let delay = self.rng.random_range(1..=self.faults.delay_max);
-            self.wire
-                .push((self.at + Duration::from_millis(delay), to, payload.to_vec()));
+            let delay = self.rng.random_range(1..=self.faults.delay_max_millis);
+            self.in_transit
+                .push((self.elapsed + Duration::from_millis(delay), to, payload.to_vec()));
         }
     }
 
@@ -316,9 +316,9 @@ impl<'a> TestCluster<'a> {
     }
 
     /// Asks sent by all so far.
-    pub(crate) fn asks(&self) -> u64 {
-        let asks = self.nodes.iter().map(|node| node.core.transfer_stats().asks);
-        asks.sum()
+    pub(crate) fn token_requests(&self) -> u64 {
+        let token_requests = self.nodes.iter().map(|node| node.core.transfer_stats().asks);
+        token_requests.sum()
     }
 
     pub(crate) fn waiting(&self) -> usize {
@@ -327,7 +327,7 @@ impl<'a> TestCluster<'a> {
 }
 
 /// The inverse of the odd number that keys are spread by, modulo 2^128 (Newton's iteration).
-fn inverse() -> u128 {
+fn multiplier_inverse() -> u128 {
     let odd = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835_u128;
     (0..7).fold(odd, |x, _| {
         x.wrapping_mul(2_u128.wrapping_sub(odd.wrapping_mul(x)))

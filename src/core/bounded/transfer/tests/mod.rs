@@ -5,17 +5,17 @@ use rand::Rng as _;
 use weir_rules::{KeyHash, Period, Window};
 
 use super::*;
-use crate::bounded::{Answer, Ask};
+use crate::bounded::{TokenReply, TokenRequest};
 use crate::gossip::Replication;
-use crate::gossip::codec::{self, Body, FRAME_VERSION_RIGHTS, Frame, Version};
+use crate::gossip::codec::{self, Body, FRAME_VERSION_TOKENS, Frame, Version};
 use crate::replica::Generation;
 use cluster::{Faults, HEALTHY, START, TestCluster, WINDOW, limiters};
 
 /// Offers `requests` of `hits` at random nodes among `at`, so many a millisecond.
-fn offer(cluster: &mut TestCluster<'_>, at: &[usize], (requests, a_step): (u64, u64), hits: u32) {
+fn send_load(cluster: &mut TestCluster<'_>, at: &[usize], (requests, per_step): (u64, u64), hits: u32) {
     let mut left = requests;
     while left > 0 {
-        for _ in 0..a_step.min(left) {
+        for _ in 0..per_step.min(left) {
             let node = at[cluster.rng.random_range(0..at.len())];
             cluster.request(node, 1, hits);
             left -= 1;
@@ -42,17 +42,17 @@ proptest! {
         let limiters = limiters(nodes, limit);
         let mut cluster = TestCluster::new(&limiters, limit, seed >> 1);
         let (lost, repeated, delay_max) = faults;
-        cluster.faults = Faults { lost, repeated, delay_max };
+        cluster.faults = Faults { loss_percent: lost, duplicate_percent: repeated, delay_max_millis: delay_max };
         for node in 0..nodes {
-            cluster.nodes[node].skew = cluster.rng.random_range(0..40);
+            cluster.nodes[node].skew_millis = cluster.rng.random_range(0..40);
         }
         let decided_late = cluster.rng.random_range(0..nodes);
         for node in (0..nodes).filter(|node| *node != decided_late) {
-            cluster.decide(node);
+            cluster.take_share(node);
         }
         for step in 0..400 {
             if step == 30 {
-                cluster.decide(decided_late);
+                cluster.take_share(decided_late);
             }
             for _ in 0..cluster.rng.random_range(0..3) {
                 let (node, hits) = (cluster.rng.random_range(0..nodes), cluster.rng.random_range(1..=hits_max));
@@ -62,9 +62,9 @@ proptest! {
             cluster.step();
         }
         cluster.run(300);
-        let asks = cluster.asks();
+        let asks = cluster.token_requests();
         cluster.run(300);
-        prop_assert_eq!(cluster.asks(), asks, "somebody asks for ever");
+        prop_assert_eq!(cluster.token_requests(), asks, "somebody asks for ever");
         // What is left is left because of its size alone, and nobody keeps it from the rest.
         cluster.faults = HEALTHY;
         for _ in 0..5 * limit.max(10) {
@@ -80,16 +80,16 @@ proptest! {
 fn a_healthy_cluster_admits_the_whole_limit_and_not_a_hit_more_whatever_the_traffic() {
     for (nodes, limit) in [(2, 100), (3, 300), (3, 5), (5, 7), (10, 1_000), (1, 10)] {
         for at in [0..nodes, 0..1, nodes - 1..nodes] {
-            for (hits, a_step) in [(1, 1), (1, 20), (1, 10 * limit), (3, 5)] {
+            for (hits, per_step) in [(1, 1), (1, 20), (1, 10 * limit), (3, 5)] {
                 let limiters = limiters(nodes, limit);
                 let mut cluster = TestCluster::new(&limiters, limit, limit);
-                cluster.decide_all();
+                cluster.take_all_shares();
                 let at: Vec<usize> = at.clone().collect();
-                offer(&mut cluster, &at, (10 * limit, a_step), hits);
+                send_load(&mut cluster, &at, (10 * limit, per_step), hits);
                 // What the room turned away came in one burst; others come after it.
-                offer(&mut cluster, &at, (limit, 1), hits);
+                send_load(&mut cluster, &at, (limit, 1), hits);
                 let rest = limit - cluster.admitted(1);
-                let what = format!("{nodes} nodes, {limit}, at {at:?}, {hits} hits, {a_step} at once");
+                let what = format!("{nodes} nodes, {limit}, at {at:?}, {hits} hits, {per_step} at once");
                 assert!(
                     rest < u64::from(hits),
                     "{what}: {rest} left of {:?}",
@@ -107,8 +107,8 @@ fn few_requests_wait_where_the_limit_is_large_against_the_cluster() {
         for at in [(0..nodes).collect::<Vec<_>>(), vec![0]] {
             let limiters = limiters(nodes, limit);
             let mut cluster = TestCluster::new(&limiters, limit, 7);
-            cluster.decide_all();
-            offer(&mut cluster, &at, (3 * limit, 1), 1);
+            cluster.take_all_shares();
+            send_load(&mut cluster, &at, (3 * limit, 1), 1);
             assert_eq!(cluster.admitted(1), limit, "{:?}", cluster.tally);
             let waited = cluster.tally.waited - cluster.tally.exhausted - cluster.tally.timed_out;
             assert!(
@@ -125,7 +125,7 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
     for seed in 0..200 {
         let limiters = limiters(3, 5);
         let mut cluster = TestCluster::new(&limiters, 5, seed);
-        cluster.decide_all();
+        cluster.take_all_shares();
         for _ in 0..10 {
             let node = cluster.rng.random_range(0..3);
             cluster.request(node, 1, 1);
@@ -146,51 +146,51 @@ fn of_five_hits_over_three_nodes_exactly_five_pass_whichever_nodes_are_asked() {
 }
 
 #[test]
-fn once_all_are_empty_denials_wait_for_nothing_until_somebody_gains() {
+fn denials_are_immediate_while_all_peers_are_empty() {
     let limiters = limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
     // The last one has not decided.
-    (0..2).for_each(|node| cluster.decide(node));
+    (0..2).for_each(|node| cluster.take_share(node));
     cluster.run(2_000);
-    offer(&mut cluster, &[0, 1], (30, 1), 1);
+    send_load(&mut cluster, &[0, 1], (30, 1), 1);
     assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.tally);
-    let (before, asks) = (cluster.tally, cluster.asks());
-    offer(&mut cluster, &[0, 1], (30, 1), 1);
-    assert_eq!((cluster.tally.waited, cluster.asks()), (before.waited, asks));
+    let (before, asks) = (cluster.tally, cluster.token_requests());
+    send_load(&mut cluster, &[0, 1], (30, 1), 1);
+    assert_eq!((cluster.tally.waited, cluster.token_requests()), (before.waited, asks));
     assert_eq!(cluster.tally.denied, before.denied + 30);
     assert_eq!(cluster.nodes[0].core.transfer_stats().exhausted, 1);
     // It decides late, and those who asked hear of it.
-    cluster.decide(2);
+    cluster.take_share(2);
     cluster.run(5);
     assert_eq!(cluster.nodes[0].core.transfer_stats().exhausted, 0);
-    offer(&mut cluster, &[0, 1], (30, 1), 1);
+    send_load(&mut cluster, &[0, 1], (30, 1), 1);
     assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.tally);
 }
 
 #[test]
-fn who_was_empty_and_gains_unheard_is_asked_again_when_it_reappears_and_after_a_second() {
+fn an_empty_peer_is_asked_again_when_it_reappears_and_after_a_second() {
     for reappears in [true, false] {
         let limiters = limiters(3, 9);
         let mut cluster = TestCluster::new(&limiters, 9, 1);
-        (0..2).for_each(|node| cluster.decide(node));
+        (0..2).for_each(|node| cluster.take_share(node));
         cluster.run(2_000);
-        offer(&mut cluster, &[0, 1], (30, 1), 1);
+        send_load(&mut cluster, &[0, 1], (30, 1), 1);
         // It decides late, and what tells of it is lost.
-        cluster.cuts = vec![(2, 0), (2, 1)];
-        cluster.decide(2);
+        cluster.cut_links = vec![(2, 0), (2, 1)];
+        cluster.take_share(2);
         cluster.run(100);
-        cluster.cuts.clear();
+        cluster.cut_links.clear();
         if reappears {
             for alive in [false, true] {
-                cluster.nodes[2].alive = alive;
-                cluster.announce();
+                cluster.nodes[2].is_alive = alive;
+                cluster.announce_members();
             }
         } else {
-            offer(&mut cluster, &[0, 1], (30, 1), 1);
+            send_load(&mut cluster, &[0, 1], (30, 1), 1);
             assert_eq!(cluster.admitted(1), 6, "{:?}", cluster.tally);
             cluster.run(1_000);
         }
-        offer(&mut cluster, &[0, 1], (30, 1), 1);
+        send_load(&mut cluster, &[0, 1], (30, 1), 1);
         assert_eq!(cluster.admitted(1), 9, "{:?}", cluster.tally);
     }
 }
@@ -199,39 +199,39 @@ fn who_was_empty_and_gains_unheard_is_asked_again_when_it_reappears_and_after_a_
 fn a_partition_keeps_the_rights_of_each_side_there_and_gives_them_back_when_it_heals() {
     let limiters = limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
-    cluster.decide_all();
-    cluster.cuts = vec![(0, 2), (2, 0), (1, 2), (2, 1)];
-    offer(&mut cluster, &[0], (100, 1), 1);
+    cluster.take_all_shares();
+    cluster.cut_links = vec![(0, 2), (2, 0), (1, 2), (2, 1)];
+    send_load(&mut cluster, &[0], (100, 1), 1);
     assert_eq!(cluster.admitted(1), 20, "{:?}", cluster.tally);
     assert!(cluster.tally.timed_out > 0, "what the third has is not known");
-    cluster.cuts.clear();
+    cluster.cut_links.clear();
     cluster.run(100);
-    offer(&mut cluster, &[0], (100, 1), 1);
+    send_load(&mut cluster, &[0], (100, 1), 1);
     assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.tally);
 }
 
 #[test]
-fn whoever_remains_is_certain_of_the_end_when_the_others_died() {
+fn the_last_live_node_detects_exhaustion() {
     let limiters = limiters(2, 10);
     let mut cluster = TestCluster::new(&limiters, 10, 1);
-    cluster.decide_all();
-    cluster.nodes[1].alive = false;
-    offer(&mut cluster, &[0], (10, 1), 1);
+    cluster.take_all_shares();
+    cluster.nodes[1].is_alive = false;
+    send_load(&mut cluster, &[0], (10, 1), 1);
     // It could still answer.
     let timed_out = cluster.tally.timed_out;
     assert_eq!((cluster.admitted(1), timed_out), (5, 5));
-    cluster.announce();
-    offer(&mut cluster, &[0], (10, 1), 1);
+    cluster.announce_members();
+    send_load(&mut cluster, &[0], (10, 1), 1);
     assert_eq!((cluster.admitted(1), cluster.tally.timed_out), (5, timed_out));
     assert!(cluster.tally.denied >= 9, "{:?}", cluster.tally);
 }
 
 /// Node `leaver` leaves and `heir` inherits from it and from those `before`, of whom the final versions are given,
 /// in either order of the two calls. Gives the leaver's final version.
-fn bequeath(
+fn hand_off(
     cluster: &mut TestCluster<'_>,
     leaver: usize,
-    heir: usize,
+    successor: usize,
     before: &[(usize, Version)],
     shares_first: bool,
 ) -> Version {
@@ -243,8 +243,8 @@ fn bequeath(
     let last = loop {
         if let Some(released) = cluster.nodes[leaver].core.released_version() {
             let mut needed = before.iter().copied().chain([(leaver, released)]);
-            let heir = &cluster.nodes[heir].core;
-            if needed.all(|(index, last)| heir.held(&cluster.nodes[index].id) >= last) {
+            let successor = &cluster.nodes[successor].core;
+            if needed.all(|(index, last)| successor.held(&cluster.nodes[index].id) >= last) {
                 break released;
             }
         }
@@ -254,10 +254,10 @@ fn bequeath(
     };
     let before = before.iter().map(|(index, _)| *index);
     let all: Vec<usize> = before.chain([leaver]).collect();
-    let memberships = all.iter().chain([&heir]).map(|index| cluster.membership(*index));
+    let memberships = all.iter().chain([&successor]).map(|index| cluster.membership(*index));
     let memberships: Vec<_> = memberships.collect();
     let ids: Vec<_> = all.iter().map(|index| cluster.nodes[*index].id.clone()).collect();
-    let node = &mut cluster.nodes[heir];
+    let node = &mut cluster.nodes[successor];
     if shares_first {
         node.shares.replace(memberships);
         node.core.inherit(&ids);
@@ -266,9 +266,9 @@ fn bequeath(
         node.shares.replace(memberships);
         node.core.inherit(&ids);
     }
-    let heirs = [cluster.nodes[heir].id.clone()];
-    cluster.nodes[leaver].alive = false;
-    cluster.announce();
+    let heirs = [cluster.nodes[successor].id.clone()];
+    cluster.nodes[leaver].is_alive = false;
+    cluster.announce_members();
     for index in 0..cluster.nodes.len() {
         cluster.nodes[index].core.note_heirs(&heirs);
     }
@@ -281,11 +281,11 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
         for seed in 0..20 {
             let limiters = limiters(4, 40);
             let mut cluster = TestCluster::new(&limiters, 40, seed);
-            cluster.decide_all();
+            cluster.take_all_shares();
             cluster.faults = Faults {
-                lost: 10,
-                repeated: 10,
-                delay_max: 10,
+                loss_percent: 10,
+                duplicate_percent: 10,
+                delay_max_millis: 10,
             };
             // Some of it with transfers, some without, and a key that nobody touches before all have left.
             for _ in 0..cluster.rng.random_range(5..60) {
@@ -294,19 +294,19 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
                 cluster.step();
             }
             // A grant to the leaver is under way when it goes.
-            cluster.cuts = vec![(1, 0)];
+            cluster.cut_links = vec![(1, 0)];
             for _ in 0..12 {
                 cluster.request(0, 4, 1);
                 cluster.step();
             }
-            cluster.cuts.clear();
-            let last = bequeath(&mut cluster, 0, 2, &[], shares_first);
+            cluster.cut_links.clear();
+            let last = hand_off(&mut cluster, 0, 2, &[], shares_first);
             for _ in 0..20 {
                 let key = cluster.rng.random_range(0..5);
                 cluster.request(2, key, 1);
                 cluster.step();
             }
-            bequeath(&mut cluster, 2, 1, &[(0, last)], shares_first);
+            hand_off(&mut cluster, 2, 1, &[(0, last)], shares_first);
             cluster.faults = HEALTHY;
             for key in 0..6 {
                 for _ in 0..60 {
@@ -329,10 +329,10 @@ fn heirs_spend_what_leavers_left_of_every_key_and_not_a_hit_more() {
 fn a_leaver_grants_nothing_and_asks_nobody() {
     let limiters = limiters(2, 20);
     let mut cluster = TestCluster::new(&limiters, 20, 1);
-    cluster.decide_all();
+    cluster.take_all_shares();
     let now = cluster.now(1);
     cluster.nodes[1].core.handle_leave(now);
-    offer(&mut cluster, &[0, 1], (60, 1), 1);
+    send_load(&mut cluster, &[0, 1], (60, 1), 1);
     assert_eq!(cluster.admitted(1), 20);
     let stats = cluster.nodes[1].core.transfer_stats();
     assert_eq!((stats.granted, stats.asks), (0, 0));
@@ -343,32 +343,32 @@ fn a_leaver_grants_nothing_and_asks_nobody() {
 fn where_a_peer_speaks_no_version_that_moves_rights_each_spends_its_share() {
     let limiters = limiters(3, 30);
     let mut cluster = TestCluster::new(&limiters, 30, 1);
-    cluster.decide_all();
+    cluster.take_all_shares();
     for node in &mut cluster.nodes {
-        node.core.set_frame_version(FRAME_VERSION_RIGHTS - 1);
+        node.core.set_frame_version(FRAME_VERSION_TOKENS - 1);
     }
-    offer(&mut cluster, &[0], (30, 1), 1);
+    send_load(&mut cluster, &[0], (30, 1), 1);
     assert_eq!(
-        (cluster.admitted(1), cluster.asks(), cluster.tally.timed_out),
+        (cluster.admitted(1), cluster.token_requests(), cluster.tally.timed_out),
         (10, 0, 0)
     );
     for node in &mut cluster.nodes {
-        node.core.set_frame_version(FRAME_VERSION_RIGHTS);
+        node.core.set_frame_version(FRAME_VERSION_TOKENS);
     }
-    offer(&mut cluster, &[0], (30, 1), 1);
+    send_load(&mut cluster, &[0], (30, 1), 1);
     assert_eq!(cluster.admitted(1), 30, "{:?}", cluster.tally);
 }
 
 /// The frame in which `asker` asks the first node for rights of a key.
-fn ask_of(cluster: &TestCluster<'_>, asker: &ReplicaId, key: u128, window: Window) -> Vec<u8> {
+fn request_frame(cluster: &TestCluster<'_>, requester: &ReplicaId, key: u128, window: Window) -> Vec<u8> {
     let rule = cluster.limiter(0).rules()[0].id(Period::Minute);
-    let ask = Ask {
+    let ask = TokenRequest {
         held: 0,
         target: 1,
         need: 1,
     };
     codec::encode(&Frame {
-        sender: asker.clone(),
+        sender: requester.clone(),
         sent_at: cluster.now(0).wall,
         body: Body::Transfers(vec![Transfer {
             key: RowKey {
@@ -381,7 +381,7 @@ fn ask_of(cluster: &TestCluster<'_>, asker: &ReplicaId, key: u128, window: Windo
     })
 }
 
-fn answers(core: &mut Replication) -> Vec<Answer> {
+fn replies(core: &mut Replication) -> Vec<TokenReply> {
     let sent = std::iter::from_fn(|| core.poll_transmit());
     let bodies = sent.map(|transmit| codec::decode(&transmit.payload).unwrap().body);
     let transfers = bodies.flat_map(|body| match body {
@@ -400,7 +400,7 @@ fn answers(core: &mut Replication) -> Vec<Answer> {
 fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
     let limiters = limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
-    cluster.decide_all();
+    cluster.take_all_shares();
     let askers: Vec<ReplicaId> = (0..20)
         .map(|n| ReplicaId {
             node: format!("asker{n}").parse().unwrap(),
@@ -413,16 +413,16 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
         .collect();
     let now = cluster.now(0);
     cluster.nodes[0].core.handle_membership(&live, now);
-    let frames: Vec<_> = askers.iter().map(|id| ask_of(&cluster, id, 1, WINDOW)).collect();
+    let frames: Vec<_> = askers.iter().map(|id| request_frame(&cluster, id, 1, WINDOW)).collect();
     let core = &mut cluster.nodes[0].core;
     // Each twice: what is repeated moves nothing.
     for frame in frames.iter().chain(&frames) {
         core.handle_datagram(frame, now).unwrap();
     }
-    let answers = answers(core);
-    assert_eq!(answers.iter().filter(|answer| answer.granted == 1).count(), 32);
+    let replies = replies(core);
+    assert_eq!(replies.iter().filter(|answer| answer.granted == 1).count(), 32);
     assert_eq!(
-        answers
+        replies
             .iter()
             .filter(|answer| answer.granted == 0 && answer.empty)
             .count(),
@@ -430,7 +430,7 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
     );
     assert_eq!(core.transfer_stats().granted, 16);
     // All of them go with the row.
-    cluster.at += Duration::from_millis(200);
+    cluster.elapsed += Duration::from_millis(200);
     let now = cluster.now(0);
     let core = &mut cluster.nodes[0].core;
     core.handle_timeout(now);
@@ -448,13 +448,13 @@ fn a_row_names_sixteen_takers_and_later_askers_hear_that_there_is_nothing() {
 fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_many() {
     let limiters = limiters(1, 1_000);
     let mut cluster = TestCluster::new(&limiters, 1_000, 1);
-    cluster.decide_all();
-    let asker = ReplicaId {
+    cluster.take_all_shares();
+    let requester = ReplicaId {
         node: "asker".parse().unwrap(),
         generation: Generation(1),
     };
     let now = cluster.now(0);
-    let live = [(asker.clone(), ([127, 0, 0, 1], 9).into())];
+    let live = [(requester.clone(), ([127, 0, 0, 1], 9).into())];
     cluster.nodes[0].core.handle_membership(&live, now);
     let minute = Duration::from_secs(60);
     for (window, empty) in [
@@ -473,16 +473,16 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
             true,
         ),
     ] {
-        let frame = ask_of(&cluster, &asker, 1, window);
+        let frame = request_frame(&cluster, &requester, 1, window);
         let core = &mut cluster.nodes[0].core;
         core.handle_datagram(&frame, now).unwrap();
-        assert_eq!(answers(core), [Answer { granted: 0, empty }]);
+        assert_eq!(replies(core), [TokenReply { granted: 0, empty }]);
         assert_eq!(core.transfer_stats().rows, 0);
     }
     let capacity = cluster.limiter(0).counters().capacity();
     for key in 0..2 * u128::from(capacity) {
         let spread = key.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
-        let frame = ask_of(&cluster, &asker, spread, WINDOW);
+        let frame = request_frame(&cluster, &requester, spread, WINDOW);
         cluster.nodes[0].core.handle_datagram(&frame, now).unwrap();
     }
     assert_eq!(cluster.limiter(0).counters().live_rows(), capacity);
@@ -492,15 +492,15 @@ fn asks_for_windows_that_are_not_open_make_no_rows_and_those_of_others_only_so_m
 fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
     let limiters = limiters(3, 9);
     let mut cluster = TestCluster::new(&limiters, 9, 1);
-    cluster.decide_all();
-    offer(&mut cluster, &[0, 1], (30, 1), 1);
+    cluster.take_all_shares();
+    send_load(&mut cluster, &[0, 1], (30, 1), 1);
     let total: u64 = cluster
         .nodes
         .iter()
         .map(|node| node.core.transfer_stats().rows)
         .sum();
     assert_eq!(total, 3);
-    cluster.at += Duration::from_secs(71);
+    cluster.elapsed += Duration::from_secs(71);
     cluster.run(200);
     for node in &cluster.nodes {
         let stats = node.core.transfer_stats();
@@ -513,9 +513,9 @@ fn a_row_and_all_that_is_known_of_its_transfers_go_together() {
 fn what_decisions_see_of_peers_adds_up_to_what_the_cluster_admitted() {
     let limiters = limiters(3, 300);
     let mut cluster = TestCluster::new(&limiters, 300, 1);
-    cluster.decide_all();
-    offer(&mut cluster, &[0], (180, 1), 1);
-    offer(&mut cluster, &[1, 2], (60, 1), 1);
+    cluster.take_all_shares();
+    send_load(&mut cluster, &[0], (180, 1), 1);
+    send_load(&mut cluster, &[1, 2], (60, 1), 1);
     cluster.run(400);
     assert!(
         cluster

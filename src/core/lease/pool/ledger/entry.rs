@@ -7,12 +7,12 @@ use std::time::Duration;
 use weir_rules::UnixMillis;
 
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolReport};
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Entry {
+pub(crate) struct LedgerEntry {
     pub(crate) node: OriginIndex,
     pub(crate) report: PoolReport,
     pub(crate) granted: u64,
@@ -27,7 +27,7 @@ pub(crate) struct Entry {
     pub(crate) overdue_serial: u64,
     /// See `PoolGrant::denied_before`; zero once it has been sent.
     pub(crate) denied_before: u64,
-    pub(crate) needs_answer: bool,
+    pub(crate) needs_reply: bool,
     /// The node may have returned to its implicit lease.
     pub(crate) is_closed: bool,
     /// The node may have used another arbiter since its report.
@@ -37,7 +37,7 @@ pub(crate) struct Entry {
     pub(crate) is_quiet: bool,
 }
 
-impl Entry {
+impl LedgerEntry {
     pub(crate) fn new(node: OriginIndex) -> Self {
         Self {
             node,
@@ -57,12 +57,12 @@ impl Entry {
         }
         self.report = *report;
         self.granted = self.granted.max(report.granted);
-        self.overdue = self.overdue.min(self.unmet());
-        (self.needs_answer, self.is_closed, self.is_quiet) = (report.term > 0, false, false);
+        self.overdue = self.overdue.min(self.unmet_demand());
+        (self.needs_reply, self.is_closed, self.is_quiet) = (report.term > 0, false, false);
     }
 
     /// Applies the new holds and final costs of the node to a bucket. The ledger then refunds the holds that are no longer open.
-    pub(crate) fn account(&mut self, balance: &mut Balance, shape: Shape) {
+    pub(crate) fn update_balance(&mut self, balance: &mut Balance, shape: PoolShape) {
         if !shape.is_bucket() {
             return;
         }
@@ -73,13 +73,13 @@ impl Entry {
         );
         let (spent, holds) = (
             uncharged.max(0).cast_unsigned(),
-            refunds.pending.saturating_add(self.covered()),
+            refunds.pending.saturating_add(self.covered_demand()),
         );
         let ended = spent.saturating_add(refunds.refunded.saturating_sub(self.refunded));
         balance.hold(shape, holds.saturating_add(ended).saturating_sub(self.holds));
         balance.commit(shape, spent);
         // A successor charges late. A node that did not learn of it would report the same costs to the next ledger.
-        self.needs_answer |= uncharged != 0 && self.report.term > 0;
+        self.needs_reply |= uncharged != 0 && self.report.term > 0;
         balance.charge(shape, uncharged.min(0));
         (self.charged, self.holds, self.refunded) = (self.report.spent(), holds, refunds.refunded);
     }
@@ -90,51 +90,51 @@ impl Entry {
     }
 
     /// Returns the part of those that waiting requests will use.
-    fn covered(&self) -> u64 {
+    fn covered_demand(&self) -> u64 {
         let (in_transit, report) = (self.in_transit(), &self.report);
         if in_transit < report.next_cost {
             // The node returns a part of a cost, so the next grant must be whole.
             0
-        } else if in_transit >= report.wanted || report.has_mixed_costs {
-            in_transit.min(report.wanted)
+        } else if in_transit >= report.demand || report.has_mixed_costs {
+            in_transit.min(report.demand)
         } else {
             in_transit - in_transit % report.next_cost.max(1)
         }
     }
 
-    pub(crate) fn unmet(&self) -> u64 {
-        self.report.wanted - self.covered()
+    pub(crate) fn unmet_demand(&self) -> u64 {
+        self.report.demand - self.covered_demand()
     }
 
     pub(crate) fn unused(&self) -> u64 {
         self.report
             .unused
-            .saturating_add(self.in_transit() - self.covered())
+            .saturating_add(self.in_transit() - self.covered_demand())
     }
 
-    pub(crate) fn slots(&self, shape: Shape) -> u64 {
+    pub(crate) fn slots(&self, shape: PoolShape) -> u64 {
         if shape.is_bucket() {
             return 0;
         }
-        u64::try_from(self.report.used).unwrap_or(0) + self.covered()
+        u64::try_from(self.report.used).unwrap_or(0) + self.covered_demand()
     }
 
     pub(crate) fn needs_decision(&self) -> bool {
-        self.report.needs_decision && self.unmet() > 0
+        self.report.needs_decision && self.unmet_demand() > 0
     }
 
     /// Returns the cost of its requests in the rule's queue.
-    pub(crate) fn queued(&self) -> u64 {
-        self.unmet() * u64::from(self.report.has_queued)
+    pub(crate) fn queued_cost(&self) -> u64 {
+        self.unmet_demand() * u64::from(self.report.has_queued)
     }
 
     pub(crate) fn smallest_grant(&self) -> u64 {
-        self.report.next_cost.min(self.unmet()).max(1)
+        self.report.next_cost.min(self.unmet_demand()).max(1)
     }
 
     /// Returns the part of `wanted` to grant from `free`: whole requests if their costs are known. Otherwise the node returns a
     /// remainder, so it gets a part only for its queue, or if no recall can add to it.
-    pub(crate) fn share(&self, wanted: u64, free: u64, is_final: bool) -> u64 {
+    pub(crate) fn grant_size(&self, wanted: u64, free: u64, is_final: bool) -> u64 {
         let cost = self.smallest_grant();
         if wanted <= free {
             wanted
@@ -150,7 +150,7 @@ impl Entry {
     pub(crate) fn grant(&mut self, amount: u64) {
         self.granted = self.granted.saturating_add(amount);
         self.overdue = self.overdue.saturating_sub(amount);
-        self.needs_answer = true;
+        self.needs_reply = true;
     }
 
     /// Denies `amount` of the demand, up to the report `serial`.
@@ -158,9 +158,9 @@ impl Entry {
         if amount == 0 || !self.needs_decision() {
             return;
         }
-        (self.denied_before, self.needs_answer) = (serial, true);
+        (self.denied_before, self.needs_reply) = (serial, true);
         if !self.report.has_queued {
-            self.report.wanted -= amount.min(self.unmet());
+            self.report.demand -= amount.min(self.unmet_demand());
         }
         self.report.needs_decision &= serial < self.report.serial;
         self.overdue = 0;

@@ -16,15 +16,15 @@ use weir_rules::{Now, UnixMillis};
 use super::message::{PoolGrant, PoolReport};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::window::size;
-use entry::Entry;
-use rounds::Round;
+use entry::LedgerEntry;
+use rounds::RecallRound;
 
 /// Nodes return unused slots and tokens for this long after a request last had to wait for them. A node that has not reported
 /// for as long counts with at least an implicit lease, to which it can have returned in a partition that this node has not noticed.
-const CONTENTION_LASTS: Duration = Duration::from_secs(1);
+const CONTENTION_PERIOD: Duration = Duration::from_secs(1);
 /// Nodes with slots or holds are polled after this much silence, in case they have moved to another arbiter.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -35,20 +35,20 @@ pub(crate) type Messages = Vec<(OriginIndex, LeaseMessage)>;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PoolLedger {
     /// Of a bucket, by the arbiter's own limits if it has that bucket. Otherwise by the reports.
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     /// Includes the leased tokens that are not known to be spent.
     pub(crate) balance: Balance,
     /// When the bucket is full, by the last level that was pushed at once.
-    pub(crate) pushed: UnixMillis,
+    pub(crate) pushed_full_at: UnixMillis,
     /// Sorted by node.
-    entries: Vec<Entry>,
+    entries: Vec<LedgerEntry>,
     /// The nodes with waiting requests, which are served in turn.
     queue: VecDeque<OriginIndex>,
     /// The cost of the requests that the last allocation left in the rule's queues.
-    pub(crate) queued: u64,
+    pub(crate) queued_cost: u64,
     /// Another arbiter may have served this key recently.
     is_successor: bool,
-    round: Option<Round>,
+    round: Option<RecallRound>,
     next_round_at: Duration,
     contended_until: Duration,
     /// A round has ended in this busy period.
@@ -66,7 +66,7 @@ pub(crate) struct PoolCluster<'a> {
 }
 
 impl PoolLedger {
-    pub(crate) fn new(shape: Shape, is_successor: bool) -> Self {
+    pub(crate) fn new(shape: PoolShape, is_successor: bool) -> Self {
         Self {
             shape,
             is_successor,
@@ -85,7 +85,7 @@ impl PoolLedger {
 
     pub(crate) fn handle_report(&mut self, node: OriginIndex, report: &PoolReport, now: Now) {
         let at = self.position(node).unwrap_or_else(|at| {
-            self.entries.insert(at, Entry::new(node));
+            self.entries.insert(at, LedgerEntry::new(node));
             at
         });
         let entry = &mut self.entries[at];
@@ -94,7 +94,7 @@ impl PoolLedger {
         }
         // A node without requests still reports the limit that the client had before a change.
         let has_changed = entry.report.serial > 0 && entry.report.shape != report.shape;
-        if !report.shape.is_bucket() && (report.wanted > 0 || has_changed) {
+        if !report.shape.is_bucket() && (report.demand > 0 || has_changed) {
             self.shape = report.shape;
         }
         entry.set_report(report);
@@ -108,7 +108,7 @@ impl PoolLedger {
             self.balance
                 .lower_to(self.shape, report.nanos_to_full, uncharged, now.wall);
         }
-        if entry.unmet() > 0 && !self.queue.contains(&node) {
+        if entry.unmet_demand() > 0 && !self.queue.contains(&node) {
             self.queue.push_back(node);
         }
     }
@@ -131,14 +131,14 @@ impl PoolLedger {
         if !self.shape.is_bucket() && lagging.len() > 1 && lagging.iter().any(|node| self.is_unknown(*node)) {
             view.cluster.lagging = &[];
         }
-        self.account(view.cluster, now.wall);
+        self.update_balance(view.cluster, now.wall);
         self.mark_quiet_nodes(view.cluster, now.monotonic);
         let is_round_over = self.continue_round(view.cluster, now.monotonic, messages);
-        let (mut free, is_overcommitted) = self.free(view);
+        let (mut free, is_overcommitted) = self.unleased(view);
         let is_final = is_round_over || !self.has_unused(view.cluster);
         self.serve(&mut free, is_final, view.cluster);
         if !self.queue.is_empty() || is_overcommitted {
-            self.contended_until = now.monotonic + CONTENTION_LASTS;
+            self.contended_until = now.monotonic + CONTENTION_PERIOD;
         }
         let is_contended = now.monotonic < self.contended_until;
         if is_round_over {
@@ -151,29 +151,29 @@ impl PoolLedger {
             self.start_round(view.cluster, now.monotonic, messages);
         }
         let may_keep =
-            !is_contended && self.round.is_none() && self.balance.has_plenty(self.shape, view.cluster.nodes);
-        self.queued = self
+            !is_contended && self.round.is_none() && self.balance.has_headroom(self.shape, view.cluster.nodes);
+        self.queued_cost = self
             .entries
             .iter()
-            .map(Entry::queued)
+            .map(LedgerEntry::queued_cost)
             .fold(0, u64::saturating_add);
-        self.answer(free, may_keep, view.cluster, messages);
+        self.send_grants(free, may_keep, view.cluster, messages);
         self.next_timeout(wants_round, view, now.monotonic)
     }
 
     /// Brings a bucket up to `now`, with the costs and holds of the last reports. A successor first collects the levels of all
     /// nodes, because a lower one would replace those costs.
-    fn account(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
-        let (shape, queued) = (self.shape, self.queued);
+    fn update_balance(&mut self, cluster: Cluster<'_>, now: UnixMillis) {
+        let (shape, queued) = (self.shape, self.queued_cost);
         if !self.has_unknown(cluster) {
             for entry in &mut self.entries {
                 // Tokens that were spent a while ago have partly been refilled.
                 self.balance.refill_until(shape, queued, entry.spent_at.min(now));
-                entry.account(&mut self.balance, shape);
+                entry.update_balance(&mut self.balance, shape);
             }
         }
         let open = self.entries.iter().map(|entry| entry.holds);
-        self.balance.keep_holds(shape, open.fold(0, u64::saturating_add));
+        self.balance.cap_holds(shape, open.fold(0, u64::saturating_add));
         self.balance.refill(shape, queued, now);
     }
 
@@ -183,25 +183,25 @@ impl PoolLedger {
             return;
         }
         for entry in &mut self.entries {
-            entry.is_quiet = now >= entry.reported_at + CONTENTION_LASTS && cluster.is_prompt(entry.node);
+            entry.is_quiet = now >= entry.reported_at + CONTENTION_PERIOD && cluster.is_responsive(entry.node);
         }
     }
 
     /// Returns the cost of the queued requests of other nodes that are served before the last one of `entry`.
-    fn queued_ahead(&self, entry: &Entry) -> u64 {
-        let (mut turns, mut ahead) = (entry.queued(), 0_u64);
+    fn queued_ahead(&self, entry: &LedgerEntry) -> u64 {
+        let (mut turns, mut ahead) = (entry.queued_cost(), 0_u64);
         for other in self.queue.iter().filter_map(|node| self.entry(*node)) {
             if other.node == entry.node {
                 turns = turns.saturating_sub(entry.smallest_grant());
             } else {
-                ahead = ahead.saturating_add(other.queued().min(turns));
+                ahead = ahead.saturating_add(other.queued_cost().min(turns));
             }
         }
         ahead
     }
 
     /// Returns the slots or tokens that no node has leased, and whether the leases exceed the pool.
-    fn free(&self, view: PoolCluster<'_>) -> (u64, bool) {
+    fn unleased(&self, view: PoolCluster<'_>) -> (u64, bool) {
         let size = if self.shape.is_bucket() {
             self.balance.tokens(self.shape)
         } else {
@@ -226,7 +226,7 @@ impl PoolLedger {
                 self.is_unknown(node) || self.shape.is_bucket() && view.suspects.contains(&node);
             // The requests of a slow or silent node keep their slots and holds, but its implicit lease is written off.
             let written_off =
-                self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_prompt(node));
+                self.unused_of(node, cluster).min(implicit) * u64::from(!cluster.is_responsive(node));
             let known_as_standby = (view.standby_slots)(node) * u64::from(has_no_report);
             (self.lease_of(node, cluster) - written_off).max(known_as_standby)
         };
@@ -247,7 +247,7 @@ impl PoolLedger {
     }
 
     fn has_unknown(&self, cluster: Cluster<'_>) -> bool {
-        self.is_successor && cluster.prompt().any(|node| self.is_unknown(node))
+        self.is_successor && cluster.responsive().any(|node| self.is_unknown(node))
     }
 
     /// Returns the slots that `node` may be using, or the tokens that it may still spend.
@@ -269,24 +269,24 @@ impl PoolLedger {
         }
     }
 
-    /// Serves the waiting requests from `free`: those that preceded the round first, and the nodes in turn.
+    /// Serves the waiting requests from `unleased`: those that preceded the round first, and the nodes in turn.
     fn serve(&mut self, free: &mut u64, is_final: bool, cluster: Cluster<'_>) {
         for is_overdue in [true, false] {
             let mut skipped = 0;
             while let Some(&node) = self.queue.get(skipped) {
                 let at = self.position(node).ok().filter(|at| {
-                    self.entries[*at].unmet() > 0 && cluster.reachable.binary_search(&node).is_ok()
+                    self.entries[*at].unmet_demand() > 0 && cluster.reachable.binary_search(&node).is_ok()
                 });
                 let Some(entry) = at.map(|at| &mut self.entries[at]) else {
                     self.queue.remove(skipped);
                     continue;
                 };
-                let wanted = if is_overdue { entry.overdue } else { entry.unmet() };
-                let amount = entry.share(wanted, *free, is_final);
+                let wanted = if is_overdue { entry.overdue } else { entry.unmet_demand() };
+                let amount = entry.grant_size(wanted, *free, is_final);
                 if amount > 0 {
                     *free -= amount;
                     entry.grant(amount);
-                    entry.account(&mut self.balance, self.shape);
+                    entry.update_balance(&mut self.balance, self.shape);
                     self.queue.remove(skipped);
                     self.queue.push_back(node);
                 } else {
@@ -299,13 +299,13 @@ impl PoolLedger {
     }
 
     /// Answers the reports, and tops up the leases of those nodes while the pool has plenty.
-    fn answer(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
+    fn send_grants(&mut self, mut free: u64, may_keep: bool, cluster: Cluster<'_>, messages: &mut Messages) {
         let (shape, available) = (self.shape, free);
         let implicit = size::implicit(shape.capacity, cluster.nodes);
         let slots = self.entries.iter().map(|entry| entry.slots(shape));
         let slots = slots.fold(0, u64::saturating_add);
         for at in 0..self.entries.len() {
-            if !self.entries[at].needs_answer {
+            if !self.entries[at].needs_reply {
                 continue;
             }
             // During a round, the queues include the requests that the recalled tokens will serve.
@@ -316,7 +316,7 @@ impl PoolLedger {
                 free -= lacking;
                 entry.grant(lacking);
             }
-            entry.needs_answer = false;
+            entry.needs_reply = false;
             entry.is_closed =
                 entry.report.is_closing && (implicit == 0 || may_keep && entry.unused() >= implicit);
             // Nodes apply a change of the rate at different times.
@@ -327,7 +327,7 @@ impl PoolLedger {
                 granted: entry.granted,
                 charged: entry.charged,
                 nanos_to_full,
-                others: if shape.is_bucket() {
+                used_by_others: if shape.is_bucket() {
                     held
                 } else {
                     slots.saturating_sub(entry.slots(shape))
@@ -343,12 +343,12 @@ impl PoolLedger {
 
     fn next_timeout(&self, wants_round: bool, view: PoolCluster<'_>, now: Duration) -> Option<Duration> {
         let mut waiting = self.queue.iter().filter_map(|node| self.entry(*node));
-        let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued() > 0);
+        let first = waiting.find(|entry| self.shape.is_bucket() && entry.queued_cost() > 0);
         let refill = first.map(|first| {
             let tokens = self.leased(view).saturating_add(first.smallest_grant());
             now + self
                 .balance
-                .wait_for(self.shape, tokens)
+                .wait_time(self.shape, tokens)
                 .max(Duration::from_millis(1))
         });
         let audit = self.audit_at().filter(|_| self.round.is_none() && !wants_round);
@@ -361,7 +361,7 @@ impl PoolLedger {
     /// Returns when to poll the nodes that have holds or may have slots. The ledger lasts while there are any.
     fn audit_at(&self) -> Option<Duration> {
         let may_have_slots =
-            |entry: &Entry| !self.shape.is_bucket() && !entry.is_closed && entry.report.term > 0;
+            |entry: &LedgerEntry| !self.shape.is_bucket() && !entry.is_closed && entry.report.term > 0;
         let open = self
             .entries
             .iter()
@@ -374,7 +374,7 @@ impl PoolLedger {
         self.entries.binary_search_by_key(&node, |entry| entry.node)
     }
 
-    fn entry(&self, node: OriginIndex) -> Option<&Entry> {
+    fn entry(&self, node: OriginIndex) -> Option<&LedgerEntry> {
         self.position(node).ok().map(|at| &self.entries[at])
     }
 }

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::entry::Entry;
+use super::entry::LedgerEntry;
 use super::{Messages, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
@@ -18,7 +18,7 @@ use crate::lease::pool::message::PoolRecall;
 const ROUND_INTERVAL: Duration = Duration::from_millis(4);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Round {
+pub(super) struct RecallRound {
     id: u64,
     pending: Vec<OriginIndex>,
     attempts: u32,
@@ -35,19 +35,19 @@ impl PoolLedger {
         let has_holders = self.has_unused(cluster) || self.has_unknown(cluster);
         for entry in &mut self.entries {
             if !has_holders || tokens < entry.report.next_cost {
-                entry.deny(entry.unmet(), entry.report.serial);
+                entry.deny(entry.unmet_demand(), entry.report.serial);
             }
         }
     }
 
     pub(super) fn has_unused(&self, cluster: Cluster<'_>) -> bool {
-        cluster.prompt().any(|node| self.unused_of(node, cluster) > 0)
+        cluster.responsive().any(|node| self.unused_of(node, cluster) > 0)
     }
 
     pub(super) fn wants_round(&self, cluster: Cluster<'_>, is_overcommitted: bool, now: Duration) -> bool {
         let is_short = !self.queue.is_empty() || is_overcommitted;
         let has_stale_slots = !self.shape.is_bucket()
-            && (is_short && !self.has_recalled || self.entries.iter().any(Entry::needs_decision));
+            && (is_short && !self.has_recalled || self.entries.iter().any(LedgerEntry::needs_decision));
         self.round.is_none()
             && (has_stale_slots
                 || self.audit_at().is_some_and(|at| at <= now)
@@ -56,7 +56,7 @@ impl PoolLedger {
 
     pub(super) fn start_round(&mut self, cluster: Cluster<'_>, now: Duration, messages: &mut Messages) {
         for entry in &mut self.entries {
-            entry.overdue = if entry.needs_decision() { entry.unmet() } else { 0 };
+            entry.overdue = if entry.needs_decision() { entry.unmet_demand() } else { 0 };
             entry.overdue_serial = entry.report.serial;
         }
         let holds = |node: &OriginIndex| {
@@ -66,9 +66,9 @@ impl PoolLedger {
         let id = u64::try_from(now.as_micros())
             .unwrap_or(u64::MAX)
             .max(self.last_round() + 1);
-        self.round = Some(Round {
+        self.round = Some(RecallRound {
             id,
-            pending: cluster.prompt().filter(holds).collect(),
+            pending: cluster.responsive().filter(holds).collect(),
             attempts: 0,
             retry_at: now,
         });
@@ -96,7 +96,7 @@ impl PoolLedger {
             let has_answered = self
                 .entry(*node)
                 .is_some_and(|entry| entry.report.round == round.id);
-            !has_answered && cluster.is_prompt(*node)
+            !has_answered && cluster.is_responsive(*node)
         });
         let is_over = round.pending.is_empty();
         if !is_over {

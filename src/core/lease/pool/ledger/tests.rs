@@ -5,7 +5,7 @@ use weir_rules::{Now, UnixMillis};
 use super::{PoolCluster, PoolLedger};
 use crate::gossip::codec::LeaseMessage;
 use crate::gossip::log::version_log::OriginIndex;
-use crate::lease::bucket::balance::Shape;
+use crate::lease::bucket::balance::PoolShape;
 use crate::lease::peers::cluster::Cluster;
 use crate::lease::pool::message::PoolGrant;
 use crate::lease::pool::state::{Pool, Sharing};
@@ -17,21 +17,21 @@ const SHARING: Sharing = Sharing {
     has_implicit: false,
     round_trip: Duration::ZERO,
 };
-const SHAPE: Shape = Shape {
+const SHAPE: PoolShape = PoolShape {
     capacity: 20,
     rate: 4,
     period_millis: 1_000,
 };
 
 /// A lagging holder and its arbiter.
-struct Pair {
+struct Fixture {
     pool: Pool,
     ledger: PoolLedger,
     serial: u64,
     now: Now,
 }
 
-impl Pair {
+impl Fixture {
     fn new() -> Self {
         Self {
             pool: Pool::new(SHAPE),
@@ -93,7 +93,7 @@ impl Pair {
 
 #[test]
 fn a_dropped_grant_still_serves_its_request() {
-    let mut pair = Pair::new();
+    let mut pair = Fixture::new();
     let ticket = pair.request(1);
     pair.report_after(0);
     pair.exchange_after(100);
@@ -104,7 +104,7 @@ fn a_dropped_grant_still_serves_its_request() {
 #[test]
 fn a_holder_stops_denying_by_its_last_level_when_it_returns_to_its_implicit_lease() {
     for may_keep in [false, true] {
-        let mut pair = Pair::new();
+        let mut pair = Fixture::new();
         let ticket = pair.request(5);
         pair.exchange_after(0);
         assert!(pair.end(ticket));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use weir_rules::UnixMillis;
 
-use super::{Pool, Sharing, Urgency};
+use super::{Pool, Sharing, ReportUrgency};
 use crate::lease::pool::message::{IDLE_MILLIS_MAX, PoolGrant, PoolReport};
 use crate::lease::window::size;
 
@@ -13,7 +13,7 @@ const CLOSE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// An explicit lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Account {
+pub(super) struct PoolAccount {
     /// The serial number of its first report; zero before that.
     term: u64,
     unused: u64,
@@ -25,7 +25,7 @@ pub(super) struct Account {
     acknowledged: u64,
 }
 
-impl Account {
+impl PoolAccount {
     pub(super) fn new(unused: u64) -> Self {
         Self {
             unused,
@@ -60,35 +60,35 @@ impl Pool {
 
     /// Returns whether the arbiter must hear of the pool now, or by the next tick if this `is_tick`.
     pub(crate) fn needs_report(&self, is_tick: bool) -> bool {
-        self.unreported >= if is_tick { Urgency::NextTick } else { Urgency::Now }
+        self.report_urgency >= if is_tick { ReportUrgency::NextTick } else { ReportUrgency::Now }
     }
 
     /// Returns whether a report is unacknowledged or requests wait, so that reports must be repeated.
-    pub(crate) fn awaits_answer(&self) -> bool {
+    pub(crate) fn awaits_reply(&self) -> bool {
         self.waiters.len() > 0 || !self.is_acknowledged()
     }
 
     /// Returns whether no decision depends on its report: the arbiter knows its queued requests, or none waits or has a slot.
-    pub(crate) fn is_parked(&self) -> bool {
-        let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(Account::may_keep);
+    pub(crate) fn can_back_off(&self) -> bool {
+        let is_idle = !self.is_in_use() && self.account.as_ref().is_some_and(PoolAccount::may_keep);
         is_idle || self.is_acknowledged() && self.waiters.queued() == self.waiters.len()
     }
 
     /// Returns the slots that this node may be using, or the tokens that its running requests hold, if they exceed the implicit lease.
     pub(crate) fn slots_beyond_implicit(&self, sharing: Sharing) -> Option<u64> {
         // A slow arbiter may also get no further turn to report the tokens that it has granted to itself.
-        let is_at_risk = self.has_holds || self.refunds.pending > self.shape.significant();
+        let is_at_risk = self.has_holds || self.refunds.pending > self.shape.report_threshold();
         let unused = self.account.as_ref()?.unused;
         let amount = if self.shape.is_bucket() {
             self.refunds.pending * u64::from(is_at_risk)
         } else {
-            self.held() + unused
+            self.slots_used() + unused
         };
         (amount > size::implicit(self.shape.capacity, sharing.nodes)).then_some(amount)
     }
 
     fn is_in_use(&self) -> bool {
-        self.waiters.len() > 0 || self.held() > 0 || self.refunds.pending > 0
+        self.waiters.len() > 0 || self.slots_used() > 0 || self.refunds.pending > 0
     }
 
     fn is_acknowledged(&self) -> bool {
@@ -99,7 +99,7 @@ impl Pool {
 
     /// Returns when to ask for the implicit lease again; `None` while it is in use.
     pub(crate) fn close_after(&self) -> Option<Duration> {
-        let half_full = self.balance.wait_for(self.shape, self.shape.capacity.div_ceil(2));
+        let half_full = self.balance.wait_time(self.shape, self.shape.capacity.div_ceil(2));
         (!self.is_in_use()).then(|| half_full.max(CLOSE_INTERVAL))
     }
 
@@ -115,7 +115,7 @@ impl Pool {
         let (has_waiters, is_bucket) = (self.waiters.len() > 0, self.shape.is_bucket());
         let is_closing = may_close && !self.is_in_use();
         let implicit = size::implicit(self.shape.capacity, sharing.nodes);
-        let account = self.open(sharing);
+        let account = self.open_account(sharing);
         if has_waiters {
             // The rest is too small for the first of them.
             account.unused = 0;
@@ -127,7 +127,7 @@ impl Pool {
         }
         account.sent = serial;
         let (term, round, unused, granted) = (account.term, account.round, account.unused, account.granted);
-        self.unreported = Urgency::Never;
+        self.report_urgency = ReportUrgency::Never;
         PoolReport {
             shape: self.shape,
             serial,
@@ -137,7 +137,7 @@ impl Pool {
             charged: self.charged,
             unused,
             granted,
-            wanted: self.waiters.cost(),
+            demand: self.waiters.cost(),
             next_cost: self.waiters.next_cost(),
             nanos_to_full: self.balance.to_nanos(self.shape, 0)[0],
             idle_millis: now.0.saturating_sub(self.spent_at.0).min(IDLE_MILLIS_MAX),
@@ -150,7 +150,7 @@ impl Pool {
     }
 
     /// Returns the answer to a recall from a node that is not this node's arbiter.
-    pub(crate) fn report_to_other(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
+    pub(crate) fn report_to_non_arbiter(&self, serial: u64, round: u64, now: UnixMillis) -> PoolReport {
         // This node's arbiter may never charge these tokens. They are reported as a lease and not in the level, so they are
         // neither granted again nor charged twice when this node changes to the recalling arbiter.
         let (mut balance, is_bucket) = (self.balance, self.shape.is_bucket());
@@ -162,7 +162,7 @@ impl Pool {
             serial,
             round,
             unused: self.uncharged().min(self.shape.capacity) * u64::from(is_bucket),
-            used: self.held().cast_signed(),
+            used: self.slots_used().cast_signed(),
             ..PoolReport::default()
         }
     }
@@ -187,47 +187,47 @@ impl Pool {
         account.granted += gained;
         if is_newest {
             (account.acknowledged, account.may_keep) = (grant.serial, grant.may_keep);
-            (self.charged, self.others, self.answered_at) = (grant.charged, grant.others, Some(now));
+            (self.charged, self.used_by_others, self.replied_at) = (grant.charged, grant.used_by_others, Some(now));
         }
         // The ledger of a bucket expires by itself, and an implicit lease of zero needs no permission.
         let is_closed = (grant.is_closed || is_bucket && implicit == 0) && is_latest;
-        let kept_max = if account.may_keep { implicit } else { 0 };
-        let (unreported, used) = (self.unreported, self.used);
+        let unused_max = if account.may_keep { implicit } else { 0 };
+        let (unreported, used) = (self.report_urgency, self.used);
         self.serve_fitting(sharing, now);
         // The arbiter has accounted for the requests that were served.
-        self.unreported = unreported;
+        self.report_urgency = unreported;
         let mut has_denied = self.waiters.deny(grant.denied_before, grant.available);
         if is_bucket && is_newest {
             // The holds can include costs that the arbiter has not charged yet, and a partial grant that this node returns.
             let returned = self.waiters.cost() * u64::from(self.waiters.has_mixed_costs());
             let uncharged = self.spent().wrapping_sub(self.charged).max(0).cast_unsigned() + returned;
-            let others = grant.others.saturating_sub(self.shape.refill_nanos(uncharged));
+            let others = grant.used_by_others.saturating_sub(self.shape.refill_nanos(uncharged));
             self.balance
                 .replace(self.shape, [grant.nanos_to_full, others], now);
             self.balance
                 .charge(self.shape, self.spent().wrapping_sub(self.charged));
             // The answer to an earlier report can be for a longer queue.
-            has_denied |= self.deny_hopeless(Duration::from_nanos(others) * u32::from(is_latest), now);
+            has_denied |= self.deny_late(Duration::from_nanos(others) * u32::from(is_latest), now);
         }
         if is_bucket {
-            self.keep_unused(kept_max);
+            self.cap_unused(unused_max);
         }
         self.serve(sharing, now);
         if is_bucket && self.used != used {
-            self.report_by(Urgency::NextTick);
+            self.report_by(ReportUrgency::NextTick);
         }
         let has_new_head = gained > 0 && self.waiters.has_mixed_costs();
         if self.waiters.len() > 0 && (has_new_head || has_denied || grant.denied_before > 0) {
-            self.report_by(Urgency::Now);
+            self.report_by(ReportUrgency::Now);
         }
         if self.account.as_ref().is_some_and(|account| !account.may_keep) {
-            self.keep_unused(0);
+            self.cap_unused(0);
         }
-        if is_closed && self.unreported == Urgency::Never && !self.is_in_use() {
-            (self.account, self.others) = (None, 0);
+        if is_closed && self.report_urgency == ReportUrgency::Never && !self.is_in_use() {
+            (self.account, self.used_by_others) = (None, 0);
             if grant.may_keep {
                 // The bucket is not contended, and the holds of other nodes may be refunded.
-                self.answered_at = None;
+                self.replied_at = None;
             }
         }
         true
@@ -236,20 +236,20 @@ impl Pool {
     /// Serves the requests. Outside the rule's queue, cheap requests pass one that does not fit.
     fn serve_fitting(&mut self, sharing: Sharing, now: UnixMillis) {
         self.serve(sharing, now);
-        let unused = self.open(sharing).unused;
+        let unused = self.open_account(sharing).unused;
         let cost = self.waiters.remove_fitting(unused);
         if cost > 0 {
-            self.open(sharing).consume(cost);
+            self.open_account(sharing).consume(cost);
             self.spend(cost, now);
         }
     }
 
     /// Denies the queued requests that the bucket cannot serve in time. The last one also waits for the refill that goes to `others`,
     /// and the earlier ones for their part of it, because nodes are served in turn.
-    fn deny_hopeless(&mut self, others: Duration, now: UnixMillis) -> bool {
+    fn deny_late(&mut self, others: Duration, now: UnixMillis) -> bool {
         let (shape, total) = (self.shape, self.waiters.cost());
         let others = if self.has_holds { 0.0 } else { others.as_secs_f64() };
-        let to_full = self.balance.without_holds().wait_for(shape, shape.capacity);
+        let to_full = self.balance.without_holds().wait_time(shape, shape.capacity);
         let to_empty = to_full.as_secs_f64() - shape.fill_time().as_secs_f64();
         let per_token = shape.period_millis as f64 / 1_000.0 / shape.rate as f64;
         let has_denied = self.waiters.deny_late(|waiter, ahead| {
@@ -262,27 +262,27 @@ impl Pool {
             wait > waiter.deadline.since(now).as_secs_f64()
         });
         if has_denied {
-            self.report_by(Urgency::Now);
+            self.report_by(ReportUrgency::Now);
         }
         has_denied
     }
 
     /// Returns all unused slots and tokens, now and until a grant says otherwise. `round` is that of this node's arbiter.
     pub(crate) fn handle_recall(&mut self, round: Option<u64>, sharing: Sharing) {
-        let account = self.open(sharing);
+        let account = self.open_account(sharing);
         account.may_keep = false;
         if let Some(round) = round {
             account.round = round;
-            self.report_by(Urgency::Now);
+            self.report_by(ReportUrgency::Now);
         }
-        self.keep_unused(0);
+        self.cap_unused(0);
     }
 
     /// The arbiter has changed. Grants of the previous one no longer apply.
     pub(crate) fn restart(&mut self) {
         if let Some(account) = &mut self.account {
-            *account = Account::new(0);
-            self.report_by(Urgency::Now);
+            *account = PoolAccount::new(0);
+            self.report_by(ReportUrgency::Now);
         }
     }
 
@@ -290,21 +290,21 @@ impl Pool {
     pub(crate) fn handle_membership(&mut self, sharing: Sharing) {
         self.is_owner &= !sharing.is_shared();
         if !sharing.is_shared() {
-            (self.account, self.unreported) = (None, Urgency::Never);
+            (self.account, self.report_urgency) = (None, ReportUrgency::Never);
             self.waiters.wake_first();
         } else if self.waiters.len() > 0
             || self.refunds.pending > 0
-            || self.account.is_none() && self.held() > size::implicit(self.shape.capacity, sharing.nodes)
+            || self.account.is_none() && self.slots_used() > size::implicit(self.shape.capacity, sharing.nodes)
         {
             self.report_demand(sharing);
         }
     }
 
     /// Returns the unused slots or tokens beyond `most` to the arbiter.
-    pub(super) fn keep_unused(&mut self, most: u64) {
-        if let Some(account) = self.account.as_mut().filter(|account| account.unused > most) {
-            account.unused = most;
-            self.report_by(Urgency::Now);
+    pub(super) fn cap_unused(&mut self, max: u64) {
+        if let Some(account) = self.account.as_mut().filter(|account| account.unused > max) {
+            account.unused = max;
+            self.report_by(ReportUrgency::Now);
         }
     }
 }

@@ -12,13 +12,13 @@ use weir_rules::UnixMillis;
 
 use super::message::Refunds;
 use super::waiters::{Waiter, Waiters};
-use crate::lease::bucket::balance::{Balance, Shape};
+use crate::lease::bucket::balance::{Balance, PoolShape};
 use crate::lease::window::size;
-use account::Account;
+use account::PoolAccount;
 
 /// A node denies requests by the arbiter's last word on a bucket for this long. Then it asks again, because other nodes
 /// may have returned tokens. Reports that no decision depends on are repeated no sooner.
-pub(crate) const ANSWER_LASTS: Duration = Duration::from_millis(250);
+pub(crate) const REPLY_TTL: Duration = Duration::from_millis(250);
 /// Requests that wait for the arbiter of one key: as many as a node has connections.
 const WAITERS_MAX: usize = 1 << 16;
 
@@ -40,14 +40,14 @@ impl Sharing {
 
 /// The queue of a rule.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Queue {
-    pub(crate) wait: Duration,
+pub(crate) struct QueueLimit {
+    pub(crate) wait_max: Duration,
     pub(crate) requests_max: u64,
 }
 
 /// The state of a request for slots or tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum RequestState {
     Granted,
     Denied,
     /// It is woken when that changes, or must be polled again after the duration.
@@ -56,7 +56,7 @@ pub(crate) enum Progress {
 
 /// When the arbiter must hear of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Urgency {
+pub(crate) enum ReportUrgency {
     #[default]
     Never,
     NextTick,
@@ -66,7 +66,7 @@ pub(crate) enum Urgency {
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Pool {
-    pub(crate) shape: Shape,
+    pub(crate) shape: PoolShape,
     /// The costs of its requests are known only with their responses, so many holds are refunded.
     pub(crate) has_holds: bool,
     /// Slots in use, or tokens that have been spent or are held.
@@ -80,16 +80,16 @@ pub(crate) struct Pool {
     /// This node decides alone, and `balance` has the level.
     pub(crate) is_owner: bool,
     /// The slots in use on other nodes, by the arbiter's last word.
-    others: u64,
-    answered_at: Option<UnixMillis>,
+    used_by_others: u64,
+    replied_at: Option<UnixMillis>,
     /// `None` under an implicit lease.
-    account: Option<Account>,
+    account: Option<PoolAccount>,
     waiters: Waiters,
-    unreported: Urgency,
+    report_urgency: ReportUrgency,
 }
 
 impl Pool {
-    pub(crate) fn new(shape: Shape) -> Self {
+    pub(crate) fn new(shape: PoolShape) -> Self {
         Self {
             shape,
             ..Self::default()
@@ -97,7 +97,7 @@ impl Pool {
     }
 
     /// Brings the pool up to `now` under the current parameters of its limit.
-    pub(crate) fn update(&mut self, shape: Shape, now: UnixMillis) {
+    pub(crate) fn update(&mut self, shape: PoolShape, now: UnixMillis) {
         self.balance.refill(self.shape, self.queued_cost(), now);
         self.resize(shape);
     }
@@ -107,23 +107,23 @@ impl Pool {
     }
 
     /// Applies new parameters. The waiting requests are decided by them.
-    pub(crate) fn resize(&mut self, shape: Shape) {
-        let former = std::mem::replace(&mut self.shape, shape);
-        if former == shape {
+    pub(crate) fn resize(&mut self, shape: PoolShape) {
+        let old = std::mem::replace(&mut self.shape, shape);
+        if old == shape {
             return;
         }
         if self.is_owner {
-            self.balance.resize(former, shape);
+            self.balance.resize(old, shape);
         } else {
             // The estimate may come from a register that the arbiter has already converted.
             self.balance.clear();
-            self.answered_at = None;
+            self.replied_at = None;
         }
-        self.keep_unused(0);
+        self.cap_unused(0);
         self.waiters.deny_above(shape.capacity);
         self.waiters.wake_first();
         if self.account.is_some() {
-            self.report_by(Urgency::Now);
+            self.report_by(ReportUrgency::Now);
         }
     }
 
@@ -133,15 +133,15 @@ impl Pool {
             self.waiters.remove(ticket);
             self.spend(cost, now);
             if self.account.is_some() {
-                self.report_by(Urgency::Now);
+                self.report_by(ReportUrgency::Now);
             }
         }
     }
 
     /// Returns whether the level of the bucket is recent enough to deny by.
     pub(crate) fn knows_level(&self, sharing: Sharing, now: UnixMillis) -> bool {
-        let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < ANSWER_LASTS + sharing.round_trip;
-        !sharing.is_shared() || self.answered_at.is_some_and(is_recent)
+        let is_recent = |at: UnixMillis| now.since(at).max(at.since(now)) < REPLY_TTL + sharing.round_trip;
+        !sharing.is_shared() || self.replied_at.is_some_and(is_recent)
     }
 
     /// Returns the final costs of this node.
@@ -168,8 +168,8 @@ impl Pool {
             self.spend(cost, now);
         }
         if sharing.is_shared() {
-            self.open(sharing).consume(if fits { cost } else { 0 });
-            self.report_by(if fits { Urgency::Now } else { Urgency::NextTick });
+            self.open_account(sharing).consume(if fits { cost } else { 0 });
+            self.report_by(if fits { ReportUrgency::Now } else { ReportUrgency::NextTick });
         }
         fits
     }
@@ -178,23 +178,23 @@ impl Pool {
     pub(crate) fn enqueue(
         &mut self,
         (ticket, cost): (u64, u64),
-        queue: Option<Queue>,
+        queue: Option<QueueLimit>,
         sharing: Sharing,
         now: UnixMillis,
     ) -> bool {
-        let patience = queue.map_or(Duration::ZERO, |queue| queue.wait) + sharing.round_trip;
+        let wait_max = queue.map_or(Duration::ZERO, |queue| queue.wait_max) + sharing.round_trip;
         // The arbiter may deny the requests ahead, and still have tokens for a cheaper one.
-        let may_pass = self.waiters.differs_from(cost) && self.waiters.queued() == 0;
+        let may_pass = self.waiters.has_other_cost(cost) && self.waiters.queued() == 0;
         let wait = || {
             let balance = if self.has_holds && sharing.is_shared() {
                 self.balance.without_holds()
             } else {
                 self.balance
             };
-            balance.wait_for(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
+            balance.wait_time(self.shape, cost + if may_pass { 0 } else { self.waiters.cost() })
         };
-        let is_hopeless = cost > self.shape.capacity
-            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > patience;
+        let cannot_fit = cost > self.shape.capacity
+            || self.shape.is_bucket() && self.knows_level(sharing, now) && wait() > wait_max;
         let has_room = match queue {
             // Requests that the pool has room for only wait for the arbiter's answer.
             Some(queue) => {
@@ -203,40 +203,40 @@ impl Pool {
             }
             None => sharing.is_shared(),
         };
-        if is_hopeless || !has_room || self.waiters.len() >= WAITERS_MAX {
+        if cannot_fit || !has_room || self.waiters.len() >= WAITERS_MAX {
             return false;
         }
         self.waiters.push(Waiter {
             ticket,
             cost,
             is_queued: queue.is_some(),
-            deadline: now.plus(patience),
+            deadline: now.plus(wait_max),
             waker: None,
         });
         self.report_demand(sharing);
         true
     }
 
-    pub(crate) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> Progress {
+    pub(crate) fn poll(&mut self, ticket: u64, waker: &Waker, sharing: Sharing, now: UnixMillis) -> RequestState {
         self.serve(sharing, now);
         if !sharing.is_shared() {
             // The peers have gone while requests waited for the arbiter.
             self.waiters.deny(u64::MAX, 0);
         }
         if self.waiters.take_denial(ticket) {
-            return Progress::Denied;
+            return RequestState::Denied;
         }
         if !self.waiters.set_waker(ticket, waker) {
-            return Progress::Granted;
+            return RequestState::Granted;
         }
         // Without an arbiter the first request waits for the refill, and then wakes the next.
         let first = self.waiters.first().filter(|first| first.ticket == ticket);
         let first = first.filter(|_| self.shape.is_bucket() && !sharing.is_shared());
-        Progress::Waiting(first.map(|first| self.balance.wait_for(self.shape, first.cost)))
+        RequestState::Waiting(first.map(|first| self.balance.wait_time(self.shape, first.cost)))
     }
 
     /// The time of a request in the rule's queue is over.
-    pub(crate) fn unqueue(&mut self, ticket: u64, sharing: Sharing) {
+    pub(crate) fn leave_queue(&mut self, ticket: u64, sharing: Sharing) {
         self.waiters.unqueue(ticket);
         self.report_demand(sharing);
     }
@@ -260,15 +260,15 @@ impl Pool {
         let is_idle = self.used == 0;
         if let Some(account) = &mut self.account {
             if !account.release(amount) {
-                self.report_by(Urgency::Now);
+                self.report_by(ReportUrgency::Now);
             } else if is_idle {
-                self.report_by(Urgency::NextTick);
+                self.report_by(ReportUrgency::NextTick);
             }
         }
         self.serve(sharing, self.spent_at);
     }
 
-    /// Replaces the hold of `held` tokens by the final `cost`.
+    /// Replaces the hold of `slots_used` tokens by the final `cost`.
     pub(crate) fn settle(&mut self, held: u64, cost: u64, sharing: Sharing) {
         // A full table can have dropped the pool that had the hold.
         let held = held.min(self.refunds.pending);
@@ -279,17 +279,17 @@ impl Pool {
         } else if cost < held {
             self.used = self.used.wrapping_sub((held - cost).cast_signed());
             self.refunds.refunded = self.refunds.refunded.saturating_add(held - cost);
-            self.balance.keep_holds(self.shape, self.refunds.pending);
+            self.balance.cap_holds(self.shape, self.refunds.pending);
             self.waiters.wake_first();
             self.report_demand(sharing);
         } else if sharing.is_shared() {
             // Unreported costs are lost if this node stalls or crashes.
-            self.open(sharing);
-            let is_urgent = self.uncharged() > self.shape.significant();
+            self.open_account(sharing);
+            let is_urgent = self.uncharged() > self.shape.report_threshold();
             self.report_by(if is_urgent {
-                Urgency::Now
+                ReportUrgency::Now
             } else {
-                Urgency::NextTick
+                ReportUrgency::NextTick
             });
         }
     }
@@ -310,23 +310,23 @@ impl Pool {
         if self.shape.is_bucket() {
             return self.balance.tokens(self.shape);
         }
-        let others = if sharing.is_shared() { self.others } else { 0 };
+        let others = if sharing.is_shared() { self.used_by_others } else { 0 };
         self.shape
             .capacity
-            .saturating_sub(self.held().saturating_add(others))
+            .saturating_sub(self.slots_used().saturating_add(others))
     }
 
     /// Returns the time until the bucket has `cost` tokens after serving the waiting requests.
     pub(crate) fn retry_after(&self, cost: u64) -> Duration {
-        self.balance.wait_for(self.shape, self.waiters.cost() + cost)
+        self.balance.wait_time(self.shape, self.waiters.cost() + cost)
     }
 
-    pub(crate) fn shape(&self) -> Shape {
+    pub(crate) fn shape(&self) -> PoolShape {
         self.shape
     }
 
     /// Returns the slots in use on this node.
-    pub(crate) fn held(&self) -> u64 {
+    pub(crate) fn slots_used(&self) -> u64 {
         if self.shape.is_bucket() {
             0
         } else {
@@ -349,8 +349,8 @@ impl Pool {
         self.waiters.queued()
     }
 
-    pub(crate) fn unreported(&self) -> Urgency {
-        self.unreported
+    pub(crate) fn report_urgency(&self) -> ReportUrgency {
+        self.report_urgency
     }
 
     /// Returns whether a new pool would be in the same state.
@@ -377,19 +377,19 @@ impl Pool {
             cost <= self.available(sharing)
         } else if self.account.is_none()
             && !self.shape.is_bucket()
-            && self.held() + cost <= self.implicit(sharing)
+            && self.slots_used() + cost <= self.implicit_lease(sharing)
         {
             true
         } else {
-            let (implicit, account) = (self.implicit(sharing), self.open(sharing));
+            let (implicit, account) = (self.implicit_lease(sharing), self.open_account(sharing));
             let fits = account.unused() >= cost;
             if fits {
                 account.consume(cost);
                 let is_low = 2 * account.unused() <= implicit;
                 if is_low && implicit > 0 && account.may_keep() {
-                    self.report_by(Urgency::Now);
+                    self.report_by(ReportUrgency::Now);
                 } else if self.shape.is_bucket() {
-                    self.report_by(Urgency::NextTick);
+                    self.report_by(ReportUrgency::NextTick);
                 }
             }
             fits
@@ -410,8 +410,8 @@ impl Pool {
     }
 
     /// Returns the slots or tokens that this node holds without an account.
-    fn implicit(&self, sharing: Sharing) -> u64 {
-        if sharing.has_implicit && self.balance.has_plenty(self.shape, sharing.nodes) {
+    fn implicit_lease(&self, sharing: Sharing) -> u64 {
+        if sharing.has_implicit && self.balance.has_headroom(self.shape, sharing.nodes) {
             size::implicit(self.shape.capacity, sharing.nodes)
         } else {
             0
@@ -419,22 +419,22 @@ impl Pool {
     }
 
     /// Returns the account, opening it with the rest of the implicit lease if necessary.
-    fn open(&mut self, sharing: Sharing) -> &mut Account {
+    fn open_account(&mut self, sharing: Sharing) -> &mut PoolAccount {
         if self.account.is_none() {
-            self.report_by(Urgency::NextTick);
+            self.report_by(ReportUrgency::NextTick);
         }
-        let unused = self.implicit(sharing).saturating_sub(self.held());
-        self.account.get_or_insert_with(|| Account::new(unused))
+        let unused = self.implicit_lease(sharing).saturating_sub(self.slots_used());
+        self.account.get_or_insert_with(|| PoolAccount::new(unused))
     }
 
     fn report_demand(&mut self, sharing: Sharing) {
         if sharing.is_shared() {
-            self.open(sharing);
-            self.report_by(Urgency::Now);
+            self.open_account(sharing);
+            self.report_by(ReportUrgency::Now);
         }
     }
 
-    fn report_by(&mut self, urgency: Urgency) {
-        self.unreported = self.unreported.max(urgency);
+    fn report_by(&mut self, urgency: ReportUrgency) {
+        self.report_urgency = self.report_urgency.max(urgency);
     }
 }

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use cluster_tests::host::ports;
-use cluster_tests::{DEADLINE, Upstream, Wire, admin, binary, wait_until};
+use cluster_tests::{DEADLINE, Upstream, GossipProxy, admin, binary, wait_until};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use tempfile::TempDir;
@@ -18,7 +18,7 @@ use weir_embed::RateLimiter;
 
 /// A way in which requests reach the limiter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Entry {
+pub(super) enum EntryPoint {
     Proxy,
     FailedLogin,
     /// `/v1/check` of `weir run`.
@@ -29,8 +29,8 @@ pub(super) enum Entry {
 }
 
 /// The settings of a node with one rule.
-pub(super) struct Spec {
-    pub(super) entry: Entry,
+pub(super) struct NodeSpec {
+    pub(super) entry: EntryPoint,
     pub(super) id: &'static str,
     pub(super) limit: u64,
     pub(super) seed: Option<SocketAddr>,
@@ -42,7 +42,7 @@ pub(super) struct Spec {
 
 /// A running node.
 pub(super) struct Member {
-    entry: Entry,
+    entry: EntryPoint,
     pub(super) gossip: SocketAddr,
     pub(super) advertised: SocketAddr,
     host: Host,
@@ -61,7 +61,7 @@ struct Process {
     _upstream: Upstream,
 }
 
-impl Entry {
+impl EntryPoint {
     pub(super) const ALL: [Self; 5] = [
         Self::Proxy,
         Self::FailedLogin,
@@ -70,8 +70,8 @@ impl Entry {
         Self::Embedded,
     ];
 
-    pub(super) fn node(self, id: &'static str) -> Spec {
-        Spec {
+    pub(super) fn node(self, id: &'static str) -> NodeSpec {
+        NodeSpec {
             entry: self,
             id,
             limit: 5,
@@ -111,7 +111,7 @@ impl Entry {
     }
 }
 
-impl Spec {
+impl NodeSpec {
     pub(super) const MAX_KEYS: u32 = 1024;
     const JOIN_GRACE: &str = "500ms";
 
@@ -150,7 +150,7 @@ impl Spec {
         let mut command = Command::new(binary::weir());
         command.env_clear();
         match self.entry {
-            Entry::Standalone => self.as_standalone(&mut command, directory.path(), listen),
+            EntryPoint::Standalone => self.as_standalone(&mut command, directory.path(), listen),
             _ => self.as_gateway(&mut command, directory.path(), listen, upstream.address()),
         }
         command.args([
@@ -205,11 +205,11 @@ impl Spec {
             "upstreams": [{"name": "app", "targets": [format!("http://{upstream}")]}],
             "rules": [{"name": "r", "by": "header:x-client", "windows": self.windows()}],
         });
-        if self.entry == Entry::Service {
+        if self.entry == EntryPoint::Service {
             config["listen"] = json!([ports::reserve()]);
             config["ratelimit"] = json!({"listen": listen});
         }
-        if self.entry == Entry::FailedLogin {
+        if self.entry == EntryPoint::FailedLogin {
             config["consumers"] =
                 json!([{"name": "ann", "basic": {"ann": format!("sha256:{}", "0".repeat(64))}}]);
             config["all_routes"] = json!({"auth": {"from": ["basic"]}});
@@ -252,11 +252,11 @@ impl Spec {
 
 impl Member {
     /// Starts a node whose gossip passes through `wire`, and waits until it is ready.
-    pub(super) async fn start(spec: Spec, wire: &mut Wire) -> Self {
+    pub(super) async fn start(spec: NodeSpec, wire: &mut GossipProxy) -> Self {
         let gossip = ports::reserve();
         let advertised = wire.connect(gossip);
         let host = match spec.entry {
-            Entry::Embedded => Host::Embedded(spec.embed(gossip, advertised).await),
+            EntryPoint::Embedded => Host::Embedded(spec.embed(gossip, advertised).await),
             _ => {
                 let process = spec.spawn(gossip, advertised).await;
                 wait_until("the node is ready", DEADLINE, async || {
@@ -277,7 +277,7 @@ impl Member {
     }
 
     /// Sends one request for each of `clients` in turn, and returns how many the limit admitted.
-    pub(super) async fn admitted(&self, clients: &[String]) -> usize {
+    pub(super) async fn count_admitted(&self, clients: &[String]) -> usize {
         let listen = match &self.host {
             Host::Embedded(limiter) => {
                 let mut admitted = 0;
@@ -302,7 +302,7 @@ impl Member {
         )
         .unwrap();
         let count = |status: u16| responses.matches(&format!("HTTP/1.1 {status}")).count();
-        let admitted = count(if self.entry == Entry::FailedLogin {
+        let admitted = count(if self.entry == EntryPoint::FailedLogin {
             401
         } else {
             200
@@ -335,7 +335,7 @@ impl Member {
     }
 
     /// Waits until the node reports a problem whose code starts with `code`. A process must also log it and export it.
-    pub(super) async fn reports(&self, code: &str) {
+    pub(super) async fn wait_for_problem(&self, code: &str) {
         wait_until(
             &format!("{:?} reports {code}", self.entry),
             DEADLINE,
@@ -364,7 +364,7 @@ impl Member {
     }
 
     /// Waits until the node has `count` live peers.
-    pub(super) async fn sees(&self, count: usize) {
+    pub(super) async fn wait_for_peers(&self, count: usize) {
         wait_until(
             &format!("{:?} has {count} peers", self.entry),
             DEADLINE,
@@ -388,7 +388,7 @@ impl Member {
     }
 
     /// Waits until a process considers its only peer stopped, whether that has left or fallen silent.
-    pub(super) async fn sees_peer_stopped(&self) {
+    pub(super) async fn wait_for_dead_peer(&self) {
         wait_until("the peer has stopped", DEADLINE, async || {
             let view = admin::json(self.process().admin, "/v1/peers").await?;
             (view["peers"][0]["state"] == "dead")

@@ -6,13 +6,13 @@ mod entry_points;
 
 use std::time::Duration;
 
-use cluster_tests::gossip::proxy::Weather;
+use cluster_tests::gossip::proxy::Impairment;
 use cluster_tests::host::ports;
-use cluster_tests::{DEADLINE, Wire, wait_until};
+use cluster_tests::{DEADLINE, GossipProxy, wait_until};
 use futures_util::future::join_all;
 
 use crate::generate_key;
-use entry_points::{Entry, Member, Spec};
+use entry_points::{EntryPoint, Member, NodeSpec};
 
 /// Each row names a fault, which is a function below, and the problem code or its prefix that the returned node must report.
 macro_rules! faults {
@@ -43,67 +43,67 @@ faults! {
 }
 
 /// The nodes of a fault. The first is the one under test.
-struct Scene {
+struct Scenario {
     members: Vec<Member>,
-    wire: Wire,
+    wire: GossipProxy,
 }
 
-impl Scene {
+impl Scenario {
     /// Starts `specs` from the last to the first, each with the previous one as its seed. The last is therefore the arbiter.
-    async fn start(specs: impl IntoIterator<Item = Spec, IntoIter: DoubleEndedIterator>) -> Self {
-        let mut scene = Self {
+    async fn start(specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>) -> Self {
+        let mut scenario = Self {
             members: Vec::new(),
-            wire: Wire::new(1),
+            wire: GossipProxy::new(1),
         };
         for spec in specs.into_iter().rev() {
             let seed = spec
                 .seed
-                .or(scene.members.first().map(|member| member.advertised));
-            let member = Member::start(Spec { seed, ..spec }, &mut scene.wire).await;
-            scene.members.insert(0, member);
+                .or(scenario.members.first().map(|member| member.advertised));
+            let member = Member::start(NodeSpec { seed, ..spec }, &mut scenario.wire).await;
+            scenario.members.insert(0, member);
         }
-        scene
+        scenario
     }
 
     /// Also waits until all nodes see each other.
-    async fn formed(specs: impl IntoIterator<Item = Spec, IntoIter: DoubleEndedIterator>) -> Self {
-        let scene = Self::start(specs).await;
-        for member in &scene.members {
-            member.sees(scene.members.len() - 1).await;
+    async fn start_connected(specs: impl IntoIterator<Item = NodeSpec, IntoIter: DoubleEndedIterator>) -> Self {
+        let scenario = Self::start(specs).await;
+        for member in &scenario.members {
+            member.wait_for_peers(scenario.members.len() - 1).await;
         }
-        scene
+        scenario
     }
 }
 
 /// Two nodes on each side, so that none of them is alone.
-async fn partition(entry: Entry) -> Scene {
-    let scene = Scene::formed(["a", "b", "c", "d"].map(|id| entry.node(id))).await;
-    scene
+async fn partition(entry: EntryPoint) -> Scenario {
+    let scenario = Scenario::start_connected(["a", "b", "c", "d"].map(|id| entry.node(id))).await;
+    scenario
         .wire
-        .cut_off(&[0, 1].map(|index| scene.members[index].gossip));
-    scene
+        .partition(&[0, 1].map(|index| scenario.members[index].gossip));
+    scenario
 }
 
-async fn wrong_key(entry: Entry) -> Scene {
-    Scene::start(["a", "b"].map(|id| Spec {
+async fn wrong_key(entry: EntryPoint) -> Scenario {
+    Scenario::start(["a", "b"].map(|id| NodeSpec {
         key: Some(generate_key()),
         ..entry.node(id)
     }))
     .await
 }
 
-async fn unreachable_seed(entry: Entry) -> Scene {
-    Scene::start([Spec {
+async fn unreachable_seed(entry: EntryPoint) -> Scenario {
+    Scenario::start([NodeSpec {
         seed: Some(ports::reserve()),
         ..entry.node("a")
     }])
     .await
 }
 
-async fn different_rules(entry: Entry) -> Scene {
-    Scene::formed([
+async fn different_rules(entry: EntryPoint) -> Scenario {
+    Scenario::start_connected([
         entry.node("a"),
-        Spec {
+        NodeSpec {
             limit: 6,
             ..entry.node("b")
         },
@@ -111,54 +111,54 @@ async fn different_rules(entry: Entry) -> Scene {
     .await
 }
 
-async fn duplicate_node_id(entry: Entry) -> Scene {
-    let mut scene = Scene::start([entry.node("a"), entry.node("a")]).await;
+async fn duplicate_node_id(entry: EntryPoint) -> Scenario {
+    let mut scenario = Scenario::start([entry.node("a"), entry.node("a")]).await;
     // Peers ignore the older process.
-    scene.members.reverse();
-    scene
+    scenario.members.reverse();
+    scenario
 }
 
-async fn full_table(entry: Entry) -> Scene {
-    let scene = Scene::start([Spec {
+async fn full_table(entry: EntryPoint) -> Scenario {
+    let scenario = Scenario::start([NodeSpec {
         limit: 1_000_000,
         ..entry.node("a")
     }])
     .await;
-    let clients: Vec<_> = (0..Spec::MAX_KEYS + 50)
+    let clients: Vec<_> = (0..NodeSpec::MAX_KEYS + 50)
         .map(|client| client.to_string())
         .collect();
-    scene.members[0].admitted(&clients).await;
-    scene
+    scenario.members[0].count_admitted(&clients).await;
+    scenario
 }
 
 /// With a limit below the number of nodes, every request needs a lease. Its wait ends before another node becomes the arbiter.
-async fn stalled_arbiter(entry: Entry) -> Scene {
-    let impatient = |spec| Spec {
+async fn stalled_arbiter(entry: EntryPoint) -> Scenario {
+    let impatient = |spec| NodeSpec {
         limit: 1,
         lease_wait: Duration::from_millis(100),
         ..spec
     };
-    let scene = Scene::formed([entry.node("a"), entry.as_process().node("b")].map(impatient)).await;
-    let (node, arbiter) = (&scene.members[0], &scene.members[1]);
+    let scenario = Scenario::start_connected([entry.node("a"), entry.as_process().node("b")].map(impatient)).await;
+    let (node, arbiter) = (&scenario.members[0], &scenario.members[1]);
     let mut clients = 0..;
     // A request asks for a lease only once the nodes have agreed on a frame version.
     wait_until("a wait for a lease times out", DEADLINE, async || {
         let before = node.lease_timeouts().await?;
         arbiter
-            .while_stopped(node.admitted(&[clients.next().unwrap().to_string()]))
+            .while_stopped(node.count_admitted(&[clients.next().unwrap().to_string()]))
             .await;
         (node.lease_timeouts().await? > before)
             .then_some(())
             .ok_or(format!("{entry:?} has no timeout"))
     })
     .await;
-    scene
+    scenario
 }
 
-async fn peer_without_leases(entry: Entry) -> Scene {
-    Scene::formed([
+async fn peer_without_leases(entry: EntryPoint) -> Scenario {
+    Scenario::start_connected([
         entry.node("a"),
-        Spec {
+        NodeSpec {
             frame_version: Some(4),
             ..entry.node("b")
         },
@@ -166,19 +166,19 @@ async fn peer_without_leases(entry: Entry) -> Scene {
     .await
 }
 
-async fn small_mtu(entry: Entry) -> Scene {
-    let scene = Scene::formed([entry.node("a"), entry.node("b")]).await;
-    scene.wire.limit_size(1_000);
-    scene
+async fn small_mtu(entry: EntryPoint) -> Scenario {
+    let scenario = Scenario::start_connected([entry.node("a"), entry.node("b")]).await;
+    scenario.wire.limit_size(1_000);
+    scenario
 }
 
 #[tokio::test]
 async fn a_healthy_cluster_reports_nothing_and_an_orderly_shutdown_is_no_fault() {
-    let run = async |entry: Entry| {
-        let mut scene = Scene::formed(["a", "b", "c"].map(|id| entry.node(id))).await;
-        scene.members.pop().unwrap().shut_down().await;
-        let node = &scene.members[0];
-        node.sees(1).await;
+    let run = async |entry: EntryPoint| {
+        let mut scenario = Scenario::start_connected(["a", "b", "c"].map(|id| entry.node(id))).await;
+        scenario.members.pop().unwrap().shut_down().await;
+        let node = &scenario.members[0];
+        node.wait_for_peers(1).await;
         wait_until("the shutdown is complete", DEADLINE, async || {
             let mut codes = node.problems().await?;
             // A busy machine can degrade burst protection at any time.
@@ -190,37 +190,37 @@ async fn a_healthy_cluster_reports_nothing_and_an_orderly_shutdown_is_no_fault()
         })
         .await;
     };
-    join_all(Entry::ALL.map(run)).await;
+    join_all(EntryPoint::ALL.map(run)).await;
 }
 
 /// A slow answer has the same effect as a busy machine. The peer rarely starts a handshake itself, which would hide a missed one.
 #[tokio::test]
 async fn a_peer_that_answers_slowly_learns_of_an_orderly_shutdown() {
-    let run = async |entry: Entry| {
-        let peer = Spec {
+    let run = async |entry: EntryPoint| {
+        let peer = NodeSpec {
             gossip_interval: "1s",
-            ..Entry::Proxy.node("b")
+            ..EntryPoint::Proxy.node("b")
         };
-        let mut scene = Scene::formed([entry.node("a"), peer]).await;
-        scene.wire.set_weather(Weather {
-            distance: Duration::from_millis(100),
-            ..Weather::default()
+        let mut scenario = Scenario::start_connected([entry.node("a"), peer]).await;
+        scenario.wire.set_impairment(Impairment {
+            latency: Duration::from_millis(100),
+            ..Impairment::default()
         });
-        scene.members.remove(0).shut_down().await;
-        let peer = &scene.members[0];
-        peer.sees_peer_stopped().await;
+        scenario.members.remove(0).shut_down().await;
+        let peer = &scenario.members[0];
+        peer.wait_for_dead_peer().await;
         let codes = peer.problems().await.unwrap();
         assert!(!codes.contains(&"node-silent".to_owned()), "{entry:?}: {codes:?}");
     };
-    join_all([Entry::Proxy, Entry::Embedded].map(run)).await;
+    join_all([EntryPoint::Proxy, EntryPoint::Embedded].map(run)).await;
 }
 
 #[tokio::test]
 async fn the_decisions_of_every_entry_point_with_metrics_are_counted_by_rule() {
-    for entry in Entry::ALL.into_iter().filter(|entry| *entry != Entry::Embedded) {
-        let scene = Scene::start([entry.node("a")]).await;
-        let node = &scene.members[0];
-        assert_eq!(node.admitted(&vec!["alice".to_owned(); 20]).await, 5, "{entry:?}");
+    for entry in EntryPoint::ALL.into_iter().filter(|entry| *entry != EntryPoint::Embedded) {
+        let scenario = Scenario::start([entry.node("a")]).await;
+        let node = &scenario.members[0];
+        assert_eq!(node.count_admitted(&vec!["alice".to_owned(); 20]).await, 5, "{entry:?}");
         let counts = [
             node.metric("weir_decisions_total", r#"outcome="admitted""#).await,
             node.metric("weir_decisions_total", r#"outcome="denied""#).await,

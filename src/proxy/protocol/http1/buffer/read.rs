@@ -15,34 +15,34 @@ const READ_BYTES_MIN: usize = 8 * 1024;
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Received bytes that have not been parsed. It holds no memory while the connection is idle.
-pub(crate) struct Unread {
+pub(crate) struct ReadBuffer {
     pub(crate) bytes: BytesMut,
-    read_bytes: usize,
-    has_responses: bool,
+    read_size: usize,
+    is_upstream: bool,
 }
 
-impl Unread {
+impl ReadBuffer {
     /// Creates the buffer of a client connection.
     pub(crate) fn for_requests() -> Self {
         Self {
             bytes: BytesMut::new(),
-            read_bytes: READ_BYTES_MIN,
-            has_responses: false,
+            read_size: READ_BYTES_MIN,
+            is_upstream: false,
         }
     }
 
     /// Creates the buffer of an upstream connection.
     pub(crate) fn for_responses() -> Self {
         Self {
-            has_responses: true,
+            is_upstream: true,
             ..Self::for_requests()
         }
     }
 
     /// Prepares for a body of `bytes`.
-    pub(crate) fn expect(&mut self, bytes: u64) {
+    pub(crate) fn expect_body(&mut self, bytes: u64) {
         if bytes > READ_BYTES_MAX as u64 {
-            self.read_bytes = READ_BYTES_MAX;
+            self.read_size = READ_BYTES_MAX;
         }
     }
 
@@ -50,7 +50,7 @@ impl Unread {
     pub(crate) fn end_message(&mut self) {
         if self.bytes.is_empty() {
             self.release();
-            self.read_bytes = READ_BYTES_MIN;
+            self.read_size = READ_BYTES_MIN;
         }
     }
 
@@ -60,22 +60,22 @@ impl Unread {
         stream: &mut T,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        self.make_room();
+        self.reserve();
         let Poll::Ready(read) = pin!(stream.read_buf(&mut self.bytes)).poll(cx)? else {
             if self.bytes.is_empty() {
                 self.release();
             }
             return Poll::Pending;
         };
-        if self.bytes.len() >= self.read_bytes {
-            self.read_bytes = READ_BYTES_MAX.min(self.read_bytes * 2);
+        if self.bytes.len() >= self.read_size {
+            self.read_size = READ_BYTES_MAX.min(self.read_size * 2);
         }
         Poll::Ready(Ok(read))
     }
 
-    fn make_room(&mut self) {
-        if self.bytes.capacity() == 0 && self.read_bytes == READ_BYTES_MIN {
-            let spare = if self.has_responses {
+    fn reserve(&mut self) {
+        if self.bytes.capacity() == 0 && self.read_size == READ_BYTES_MIN {
+            let spare = if self.is_upstream {
                 RESPONSES.take()
             } else {
                 REQUESTS.take()
@@ -83,19 +83,19 @@ impl Unread {
             self.bytes = spare.unwrap_or_default();
         }
         // While earlier messages use the beginning of the buffer, the space after them is enough.
-        let room = self.bytes.capacity() - self.bytes.len();
-        if !self.bytes.try_reclaim(self.read_bytes) && room < self.read_bytes / 2 {
-            self.bytes.reserve(self.read_bytes);
+        let available = self.bytes.capacity() - self.bytes.len();
+        if !self.bytes.try_reclaim(self.read_size) && available < self.read_size / 2 {
+            self.bytes.reserve(self.read_size);
         }
     }
 
     /// Gives up the empty buffer. A large one is freed, because any small message in it would keep all of it alive.
     fn release(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
-        if bytes.capacity() == 0 || self.read_bytes > READ_BYTES_MIN {
+        if bytes.capacity() == 0 || self.read_size > READ_BYTES_MIN {
             return;
         }
-        if self.has_responses {
+        if self.is_upstream {
             RESPONSES.set(Some(bytes));
         } else {
             REQUESTS.set(Some(bytes));
@@ -118,7 +118,7 @@ mod tests {
         fn connections_that_share_a_buffer_read_only_their_own_bytes(
             steps in prop::collection::vec((0_usize..3, 0_usize..12_000, 0_usize..20_000, any::<bool>()), 1..40),
         ) {
-            let mut connections = [0_u8, 1, 2].map(|id| (id, tokio::io::duplex(1 << 20), Unread::for_requests(), 0));
+            let mut connections = [0_u8, 1, 2].map(|id| (id, tokio::io::duplex(1 << 20), ReadBuffer::for_requests(), 0));
             let mut cx = Context::from_waker(Waker::noop());
             let mut in_flight = Vec::new();
             for (at, sent, parsed, is_kept) in steps {
@@ -143,8 +143,8 @@ mod tests {
     #[tokio::test]
     async fn a_quiet_stream_keeps_no_large_buffer() {
         for piece_bytes in [1000, 100_000] {
-            let ((mut near, mut far), mut unread) = (tokio::io::duplex(1 << 20), Unread::for_requests());
-            let mut fill = |unread: &mut Unread| {
+            let ((mut near, mut far), mut unread) = (tokio::io::duplex(1 << 20), ReadBuffer::for_requests());
+            let mut fill = |unread: &mut ReadBuffer| {
                 while unread
                     .poll_fill(&mut near, &mut Context::from_waker(Waker::noop()))
                     .is_ready()

@@ -8,7 +8,7 @@ use std::cell::Cell;
 
 use bytes::BytesMut;
 
-use super::super::parsed_head::Place;
+use super::super::parsed_head::FieldSpan;
 
 thread_local! {
     /// The unused remainder of a buffer whose beginning may belong to requests in flight.
@@ -16,7 +16,7 @@ thread_local! {
     /// Separate from requests, because most responses are released at once and the buffer can start over.
     pub(crate) static RESPONSES: Cell<Option<BytesMut>> = const { Cell::new(None) };
     pub(crate) static OUTPUT: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
-    pub(crate) static PLACES: Cell<Vec<Place>> = const { Cell::new(Vec::new()) };
+    pub(crate) static PLACES: Cell<Vec<FieldSpan>> = const { Cell::new(Vec::new()) };
     static LINES: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
 }
 

@@ -12,53 +12,53 @@ use super::spare::OUTPUT;
 /// A piece up to this size is copied, which costs less than a vectored write.
 const COPIED_BYTES_MAX: usize = 4 * 1024;
 /// The size at which the buffer must be written before it accepts more.
-const GATHERED_BYTES_MAX: usize = 16 * 1024;
+const BUFFERED_BYTES_MAX: usize = 16 * 1024;
 /// Room for a typical head and a small body.
 const INITIAL_BYTES: usize = 1024;
 
 /// Bytes that have not been written. It holds no memory while it is empty.
 #[derive(Default)]
-pub(crate) struct Unsent {
-    gathered: Vec<u8>,
-    /// The written part of `gathered`.
+pub(crate) struct WriteBuffer {
+    buffer: Vec<u8>,
+    /// The written part of `buffer`.
     written: usize,
-    /// Follows `gathered`.
+    /// Follows `buffer`.
     large: Bytes,
     /// Follows `large`.
-    after: &'static [u8],
+    suffix: &'static [u8],
 }
 
-impl Unsent {
+impl WriteBuffer {
     pub(crate) fn is_empty(&self) -> bool {
-        self.written == self.gathered.len() && self.has_only_small()
+        self.written == self.buffer.len() && self.has_only_small()
     }
 
     /// Returns whether more may be appended.
-    pub(crate) fn has_room(&self) -> bool {
-        self.has_only_small() && self.gathered.len() < GATHERED_BYTES_MAX
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.has_only_small() && self.buffer.len() < BUFFERED_BYTES_MAX
     }
 
     fn has_only_small(&self) -> bool {
-        self.large.is_empty() && self.after.is_empty()
+        self.large.is_empty() && self.suffix.is_empty()
     }
 
-    /// Returns the buffer for headers and framing. Requires [`Self::has_room`].
-    pub(crate) fn text(&mut self) -> &mut Vec<u8> {
-        if self.gathered.capacity() == 0 {
-            self.gathered = OUTPUT.take();
-            self.gathered.reserve(INITIAL_BYTES);
+    /// Returns the buffer for headers and framing. Requires [`Self::has_capacity`].
+    pub(crate) fn buffer_mut(&mut self) -> &mut Vec<u8> {
+        if self.buffer.capacity() == 0 {
+            self.buffer = OUTPUT.take();
+            self.buffer.reserve(INITIAL_BYTES);
         }
-        &mut self.gathered
+        &mut self.buffer
     }
 
-    /// Appends `data`, and then `after`.
-    pub(crate) fn put(&mut self, data: Bytes, after: &'static [u8]) {
+    /// Appends `data`, and then `suffix`.
+    pub(crate) fn put(&mut self, data: Bytes, suffix: &'static [u8]) {
         if data.len() <= COPIED_BYTES_MAX {
-            let text = self.text();
-            text.extend_from_slice(&data);
-            text.extend_from_slice(after);
+            let buffer = self.buffer_mut();
+            buffer.extend_from_slice(&data);
+            buffer.extend_from_slice(suffix);
         } else {
-            (self.large, self.after) = (data, after);
+            (self.large, self.suffix) = (data, suffix);
         }
     }
 
@@ -82,11 +82,11 @@ impl Unsent {
         stream: Pin<&mut T>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<usize>> {
-        let text = self.gathered.get(self.written..).unwrap_or_default();
+        let pending = self.buffer.get(self.written..).unwrap_or_default();
         let written = if self.has_only_small() {
-            ready!(stream.poll_write(cx, text))?
+            ready!(stream.poll_write(cx, pending))?
         } else {
-            let parts = [text, &self.large, self.after].map(IoSlice::new);
+            let parts = [pending, &self.large, self.suffix].map(IoSlice::new);
             ready!(stream.poll_write_vectored(cx, &parts))?
         };
         self.advance(written);
@@ -94,25 +94,25 @@ impl Unsent {
     }
 
     fn advance(&mut self, written: usize) {
-        let of_text = written.min(self.gathered.len() - self.written);
-        self.written += of_text;
-        if self.written == self.gathered.len() && self.written > 0 {
-            self.gathered.clear();
+        let from_buffer = written.min(self.buffer.len() - self.written);
+        self.written += from_buffer;
+        if self.written == self.buffer.len() && self.written > 0 {
+            self.buffer.clear();
             self.written = 0;
-            self.gathered.shrink_to(2 * COPIED_BYTES_MAX);
-            OUTPUT.set(std::mem::take(&mut self.gathered));
+            self.buffer.shrink_to(2 * COPIED_BYTES_MAX);
+            OUTPUT.set(std::mem::take(&mut self.buffer));
         }
-        if written == of_text {
+        if written == from_buffer {
             return;
         }
-        let of_large = (written - of_text).min(self.large.len());
-        self.large.advance(of_large);
+        let from_large = (written - from_buffer).min(self.large.len());
+        self.large.advance(from_large);
         if self.large.is_empty() {
             // An exhausted `Bytes` still holds its allocation.
             self.large = Bytes::new();
         }
-        let of_rest = written - of_text - of_large;
-        self.after = self.after.get(of_rest..).unwrap_or_default();
+        let from_suffix = written - from_buffer - from_large;
+        self.suffix = self.suffix.get(from_suffix..).unwrap_or_default();
     }
 }
 
@@ -158,16 +158,16 @@ mod tests {
             sizes in prop::collection::vec(0_usize..10_000, 1..6),
             at_once in 1_usize..9_000,
         ) {
-            let mut unsent = Unsent::default();
+            let mut unsent = WriteBuffer::default();
             let mut writer = ShortWriter(at_once, Vec::new());
             let mut expected = Vec::new();
             let mut cx = Context::from_waker(std::task::Waker::noop());
             for (number, size) in sizes.into_iter().enumerate() {
-                while !unsent.has_room() {
+                while !unsent.has_capacity() {
                     assert!(unsent.poll_write(pin!(&mut writer), &mut cx).is_ready());
                 }
                 let data = vec![number as u8; size];
-                unsent.text().extend_from_slice(b"<");
+                unsent.buffer_mut().extend_from_slice(b"<");
                 expected.extend([b"<", &data[..], b"\r\n"].concat());
                 unsent.put(data.into(), b"\r\n");
             }
@@ -175,7 +175,7 @@ mod tests {
                 assert!(unsent.poll_write(pin!(&mut writer), &mut cx).is_ready());
             }
             prop_assert!(writer.1 == expected);
-            prop_assert_eq!(unsent.gathered.capacity(), 0);
+            prop_assert_eq!(unsent.buffer.capacity(), 0);
         }
     }
 }

@@ -12,20 +12,20 @@ const LIMITS: Limits = Limits {
 };
 
 /// What a scanner lets pass of `bytes` that come in `pieces`, and why it stopped at the end.
-fn passed(mut scan: impl FnMut(&[u8]) -> Step, pieces: &[&[u8]]) -> (Vec<u8>, Stop) {
-    let (mut held, mut passed, mut stop) = (Vec::new(), Vec::new(), Stop::More);
+fn scan_pieces(mut scan: impl FnMut(&[u8]) -> ScanResult, pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
+    let (mut held, mut scan_pieces, mut stop) = (Vec::new(), Vec::new(), StopReason::More);
     for piece in pieces {
         held.extend_from_slice(piece);
         let step = scan(&held);
-        passed.extend(held.drain(..step.pass));
+        scan_pieces.extend(held.drain(..step.pass));
         stop = step.stop;
     }
-    (passed, stop)
+    (scan_pieces, stop)
 }
 
-fn request(pieces: &[&[u8]]) -> (Vec<u8>, Stop) {
+fn request(pieces: &[&[u8]]) -> (Vec<u8>, StopReason) {
     let mut scanner = RequestScanner::new(LIMITS);
-    passed(|bytes| scanner.scan(bytes), pieces)
+    scan_pieces(|bytes| scanner.scan(bytes), pieces)
 }
 
 #[test]
@@ -33,10 +33,10 @@ fn messages_pass_one_after_the_other_and_a_part_of_a_head_is_held_back() {
     let whole = "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nContent-Length: 3\r\n\r\nabc\
         POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n";
     let part = "GET /next HTTP/1.1\r\nHos";
-    let (passed, stop) = request(&[format!("{whole}{part}").as_bytes()]);
+    let (scan_pieces, stop) = request(&[format!("{whole}{part}").as_bytes()]);
     assert_eq!(
-        (String::from_utf8(passed).unwrap().as_str(), stop),
-        (whole, Stop::More)
+        (String::from_utf8(scan_pieces).unwrap().as_str(), stop),
+        (whole, StopReason::More)
     );
 }
 
@@ -58,19 +58,19 @@ fn each_limit_of_a_head_holds_on_both_sides() {
     ] {
         assert_eq!(
             request(&[fits.as_bytes()]),
-            (fits.clone().into_bytes(), Stop::More)
+            (fits.clone().into_bytes(), StopReason::More)
         );
         assert_eq!(
             request(&[too_much.as_bytes()]),
-            (Vec::new(), Stop::Refused(violation))
+            (Vec::new(), StopReason::Refused(violation))
         );
     }
     // Without an end of the line or the head, too.
-    assert_eq!(request(&[&[b'x'; 66]]).1, Stop::Refused(Violation::TargetTooLong));
+    assert_eq!(request(&[&[b'x'; 66]]).1, StopReason::Refused(Violation::TargetTooLong));
     let endless = format!("GET / HTTP/1.1\r\nA: {}", "x".repeat(256));
     assert_eq!(
         request(&[endless.as_bytes()]).1,
-        Stop::Refused(Violation::HeadTooLarge)
+        StopReason::Refused(Violation::HeadTooLarge)
     );
 }
 
@@ -78,11 +78,11 @@ fn each_limit_of_a_head_holds_on_both_sides() {
 fn nothing_of_a_request_passes_whose_body_is_bad_from_the_start() {
     let head: &[u8] = b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n";
     let bad: &[u8] = b"5;\r\nhello\r\n0\r\n\r\n";
-    let refused = Stop::Refused(Violation::ChunkExtension);
+    let refused = StopReason::Refused(Violation::ChunkExtension);
     assert_eq!(request(&[&[head, bad].concat()]), (Vec::new(), refused));
-    let (passed, stop) = request(&[head, bad]);
-    assert_eq!(stop, Stop::Broken(Violation::ChunkExtension));
-    assert_eq!(passed, [head, b"5;"].concat());
+    let (scan_pieces, stop) = request(&[head, bad]);
+    assert_eq!(stop, StopReason::Broken(Violation::ChunkExtension));
+    assert_eq!(scan_pieces, [head, b"5;"].concat());
 }
 
 #[test]
@@ -91,14 +91,14 @@ fn what_follows_an_upgrade_request_waits_for_its_answer() {
     let next: &[u8] = b"GET / HTTP/1.1\r\n\r\n";
     let mut scanner = RequestScanner::new(LIMITS);
     let step = scanner.scan(&[upgrade, next].concat());
-    assert_eq!((step.pass, step.stop), (upgrade.len(), Stop::Upgrade));
+    assert_eq!((step.pass, step.stop), (upgrade.len(), StopReason::Upgrade));
     assert_eq!(scanner.scan(next).pass, 0);
     scanner.decline_upgrade();
     assert_eq!(scanner.scan(next).pass, next.len());
     assert_eq!(scanner.heads(), 2);
 }
 
-fn kind(stop: Stop) -> std::mem::Discriminant<Stop> {
+fn kind(stop: StopReason) -> std::mem::Discriminant<StopReason> {
     std::mem::discriminant(&stop)
 }
 
@@ -142,7 +142,7 @@ proptest! {
         let (split, split_stop) = request(&pieces);
         match (whole_stop, split_stop) {
             // A body that is bad from the start takes its head along, if that is still here.
-            (Stop::Refused(a), Stop::Broken(b)) => {
+            (StopReason::Refused(a), StopReason::Broken(b)) => {
                 prop_assert_eq!(a, b);
                 prop_assert!(split.starts_with(&whole));
             }
@@ -153,7 +153,7 @@ proptest! {
         let response = |pieces: &[&[u8]]| {
             let mut scanner = ResponseScanner::new(LIMITS);
             scanner.ask(false);
-            passed(|bytes| scanner.scan(bytes), pieces)
+            scan_pieces(|bytes| scanner.scan(bytes), pieces)
         };
         let (whole, split) = (response(&[&bytes]), response(&pieces));
         prop_assert_eq!((whole.0, kind(whole.1)), (split.0, kind(split.1)));
@@ -164,48 +164,48 @@ proptest! {
 fn a_response_ends_where_its_request_and_status_say() {
     let body = "Content-Length: 3\r\n\r\n";
     for (is_head, response, rest, stop) in [
-        (false, format!("HTTP/1.1 200 OK\r\n{body}abc"), "", Stop::More),
+        (false, format!("HTTP/1.1 200 OK\r\n{body}abc"), "", StopReason::More),
         (
             false,
             format!("HTTP/1.1 200 OK\r\n{body}abc"),
             "x",
-            Stop::Broken(Violation::Unexpected),
+            StopReason::Broken(Violation::Unexpected),
         ),
         (
             true,
             format!("HTTP/1.1 200 OK\r\n{body}"),
             "x",
-            Stop::Broken(Violation::Unexpected),
+            StopReason::Broken(Violation::Unexpected),
         ),
         (
             false,
             format!("HTTP/1.1 304\r\n{body}"),
             "x",
-            Stop::Broken(Violation::Unexpected),
+            StopReason::Broken(Violation::Unexpected),
         ),
         (
             false,
             "HTTP/1.1 204 No Content\r\n\r\n".to_owned(),
             "x",
-            Stop::Broken(Violation::Unexpected),
+            StopReason::Broken(Violation::Unexpected),
         ),
         (
             false,
             format!("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n{body}abc"),
             "",
-            Stop::More,
+            StopReason::More,
         ),
         (
             false,
             "HTTP/1.0 200 OK\r\n\r\nuntil the end".to_owned(),
             "",
-            Stop::More,
+            StopReason::More,
         ),
         (
             false,
             "HTTP/1.1 101 x\r\nUpgrade: y\r\n\r\n\0\x01".to_owned(),
             "",
-            Stop::More,
+            StopReason::More,
         ),
     ] {
         let mut scanner = ResponseScanner::new(LIMITS);
@@ -219,6 +219,6 @@ fn a_response_ends_where_its_request_and_status_say() {
     }
     assert_eq!(
         ResponseScanner::new(LIMITS).scan(b"H").stop,
-        Stop::Broken(Violation::Unexpected)
+        StopReason::Broken(Violation::Unexpected)
     );
 }

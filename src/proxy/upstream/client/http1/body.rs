@@ -9,59 +9,59 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 
-use super::shared_io::Wires;
-use crate::protocol::headers::writer::Lines;
+use super::shared_io::SharedIo;
+use crate::protocol::headers::writer::HeaderLines;
 use crate::protocol::http1::BodyReader;
-use crate::upstream::error::Fault;
+use crate::upstream::error::TransportError;
 
 /// The body of a response that comes over HTTP/1.
-pub(crate) struct Content {
-    wires: Rc<RefCell<Wires>>,
+pub(crate) struct Http1Body {
+    shared: Rc<RefCell<SharedIo>>,
     body: BodyReader,
     /// Those of its head, where they were asked for.
-    pub(crate) lines: Option<Lines>,
+    pub(crate) lines: Option<HeaderLines>,
 }
 
-impl Content {
-    pub(super) fn new(wires: &Rc<RefCell<Wires>>, body: BodyReader, lines: Option<Lines>) -> Self {
+impl Http1Body {
+    pub(super) fn new(shared: &Rc<RefCell<SharedIo>>, body: BodyReader, lines: Option<HeaderLines>) -> Self {
         Self {
-            wires: Rc::clone(wires),
+            shared: Rc::clone(shared),
             body,
             lines,
         }
     }
 }
 
-impl Body for Content {
+impl Body for Http1Body {
     type Data = Bytes;
-    type Error = Fault;
+    type Error = TransportError;
 
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Fault>>> {
-        let Self { wires, body, .. } = self.get_mut();
-        let mut wires = wires.borrow_mut();
+    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, TransportError>>> {
+        let Self { shared, body, .. } = self.get_mut();
+        let mut shared = shared.borrow_mut();
         loop {
-            let next = body.next(&mut wires.unread.bytes).map_err(io::Error::from)?;
-            if body.is_over() {
-                wires.unread.end_message();
+            let next = body.next(&mut shared.unread.bytes).map_err(io::Error::from)?;
+            if body.is_done() {
+                shared.unread.end_message();
             }
-            if next.is_some() || body.is_over() {
+            if next.is_some() || body.is_done() {
                 return Poll::Ready(next.map(Ok));
             }
-            let is_whole = matches!(body, BodyReader::UntilClose);
-            let read = match ready!(wires.poll_fill(cx)) {
+            let is_close_delimited = matches!(body, BodyReader::UntilClose);
+            let read = match ready!(shared.poll_fill(cx)) {
                 // Many servers omit TLS close_notify. nginx and HAProxy accept that too, contrary to RFC 9112 §9.8.
-                Err(error) if is_whole && error.kind() == io::ErrorKind::UnexpectedEof => 0,
+                Err(error) if is_close_delimited && error.kind() == io::ErrorKind::UnexpectedEof => 0,
                 read => read?,
             };
             if read == 0 {
-                *body = BodyReader::Over;
-                return Poll::Ready((!is_whole).then_some(Err(Fault::Ended)));
+                *body = BodyReader::Done;
+                return Poll::Ready((!is_close_delimited).then_some(Err(TransportError::Closed)));
             }
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_over()
+        self.body.is_done()
     }
 
     fn size_hint(&self) -> SizeHint {

@@ -5,10 +5,10 @@ use http::header::{CONNECTION, Entry};
 use http::{HeaderMap, HeaderName, Request, Response, Version};
 use hyper::ext::ReasonPhrase;
 
-use crate::protocol::headers::writer::{ADDED_BYTES, Lines, is_looked_at};
+use crate::protocol::headers::writer::{ADDED_HEADER_BYTES, HeaderLines, is_inspected};
 use crate::protocol::http1::buffer::spare::take_lines;
 use crate::protocol::http1::{
-    BodyReader, HeadScanner, TakenHead, Violation, Way, has_no_content, write_field,
+    BodyReader, HeadScanner, ParsedHead, Violation, FieldTarget, has_no_content, write_field,
 };
 use crate::upstream::client::message::RESPONSE_LIMITS;
 
@@ -18,7 +18,7 @@ const ADDED_FIELDS: usize = 12;
 const REASON_OFFSET: usize = 13;
 
 /// Writes the head of `request`, but for its last line and fields of the name `unfit`.
-pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<u8>) {
+pub(super) fn write<B>(request: &Request<B>, omitted: &HeaderName, text: &mut Vec<u8>) {
     let (method, target) = (request.method().as_str(), request.uri());
     text.extend_from_slice(method.as_bytes());
     text.push(b' ');
@@ -29,7 +29,7 @@ pub(super) fn write<B>(request: &Request<B>, unfit: &HeaderName, text: &mut Vec<
     }
     text.extend_from_slice(b" HTTP/1.1\r\n");
     for (name, value) in request.headers() {
-        if name != unfit {
+        if name != omitted {
             write_field(name, value.as_bytes(), text);
         }
     }
@@ -44,7 +44,7 @@ pub(super) fn take(
     scanner: &mut HeadScanner,
     unread: &mut BytesMut,
     is_head: bool,
-    lines: Option<&mut Lines>,
+    lines: Option<&mut HeaderLines>,
 ) -> Result<Option<(Response<()>, BodyReader)>, Violation> {
     let Some(head) = scanner.take(unread, &RESPONSE_LIMITS)? else {
         return Ok(None);
@@ -57,11 +57,11 @@ pub(super) fn take(
     *response.status_mut() = status;
     keep_reason(
         &mut response,
-        head.first_line().get(REASON_OFFSET..).unwrap_or_default(),
+        head.start_line().get(REASON_OFFSET..).unwrap_or_default(),
     );
     let is_bodiless = is_head || has_no_content(status);
     match lines.filter(|_| !status.is_informational()) {
-        Some(lines) => sort(&head, is_bodiless, response.headers_mut(), lines)?,
+        Some(lines) => split_headers(&head, is_bodiless, response.headers_mut(), lines)?,
         None => {
             head.fill(response.headers_mut(), ADDED_FIELDS)?;
             remove_keep_alive(response.headers_mut());
@@ -73,22 +73,22 @@ pub(super) fn take(
 }
 
 /// Shares the fields of `head` out to `map` and `lines`. Of most responses, none is left for the map.
-fn sort(
-    head: &TakenHead<'_>,
+fn split_headers(
+    head: &ParsedHead<'_>,
     is_bodiless: bool,
     map: &mut HeaderMap,
-    lines: &mut Lines,
+    lines: &mut HeaderLines,
 ) -> Result<(), Violation> {
-    *lines = take_lines(head.bytes() + ADDED_BYTES);
-    let is_sorted = head.sort(map, lines, |name, value| match name {
+    *lines = take_lines(head.size() + ADDED_HEADER_BYTES);
+    let is_split = head.partition(map, lines, |name, value| match name {
         // The client's connection delimits the body anew.
-        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(Way::Nowhere),
+        b"content-length" | b"transfer-encoding" if !is_bodiless => Some(FieldTarget::Discard),
         // Any other word may name a field, which is to be removed then.
-        b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(Way::Nowhere),
-        _ if is_looked_at(name) => Some(Way::Map),
-        _ => Some(Way::Line),
+        b"connection" => value.eq_ignore_ascii_case(b"keep-alive").then_some(FieldTarget::Discard),
+        _ if is_inspected(name) => Some(FieldTarget::Map),
+        _ => Some(FieldTarget::Line),
     })?;
-    if is_sorted {
+    if is_split {
         return Ok(());
     }
     lines.clear();
@@ -120,11 +120,11 @@ fn keep_reason(response: &mut Response<()>, reason: &[u8]) {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use weir_core::decide::headers::FieldSink as _;
+    use weir_core::decide::headers::HeaderSink as _;
 
     use super::*;
     use crate::protocol::headers::hop_by_hop::remove_hop_by_hop;
-    use crate::protocol::headers::writer::Fields;
+    use crate::protocol::headers::writer::HeaderWriter;
 
     #[test]
     fn a_head_is_taken_once_it_has_ended_and_what_follows_stays() {
@@ -204,7 +204,7 @@ mod tests {
     ];
 
     /// The fields that a client gets of `head`, by name.
-    fn passed(head: &str, mut lines: Option<Lines>) -> Vec<String> {
+    fn forwarded_headers(head: &str, mut lines: Option<HeaderLines>) -> Vec<String> {
         let (mut response, _) = take(
             &mut HeadScanner::for_responses(),
             &mut head.into(),
@@ -214,7 +214,7 @@ mod tests {
         .unwrap()
         .unwrap();
         remove_hop_by_hop(response.headers_mut());
-        let mut fields = Fields::new(response.headers_mut(), lines.as_mut());
+        let mut fields = HeaderWriter::new(response.headers_mut(), lines.as_mut());
         fields.append(
             &http::header::VIA,
             &crate::protocol::headers::hop_by_hop::via(Version::HTTP_11),
@@ -227,20 +227,20 @@ mod tests {
             write_field(name, value.as_bytes(), &mut text);
         }
         text.extend(lines.unwrap_or_default());
-        let mut passed: Vec<_> = str::from_utf8(&text)
+        let mut forwarded_headers: Vec<_> = str::from_utf8(&text)
             .unwrap()
             .lines()
             .map(str::to_owned)
             .collect();
-        passed.sort_by_key(|line| line.split(':').next().map(str::to_owned));
-        passed
+        forwarded_headers.sort_by_key(|line| line.split(':').next().map(str::to_owned));
+        forwarded_headers
     }
 
     proptest! {
         #[test]
         fn a_client_gets_the_same_fields_by_lines_as_by_a_map(fields in prop::collection::vec(prop::sample::select(&FIELDS[..]), 1..8)) {
             let head = format!("HTTP/1.1 200 OK\r\n{}\r\n\r\n", fields.join("\r\n"));
-            prop_assert_eq!(passed(&head, Some(Lines::new())), passed(&head, None));
+            prop_assert_eq!(forwarded_headers(&head, Some(HeaderLines::new())), forwarded_headers(&head, None));
         }
     }
 }

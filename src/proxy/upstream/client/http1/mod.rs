@@ -26,67 +26,67 @@ use bytes::Bytes;
 use http::{Method, Request, Response, StatusCode};
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::connection_count::Open;
+use super::connection_count::CountGuard;
 use super::late_upload::LateUpload;
-use super::message::{Manner, Sent, Unanswered};
+use super::message::{SendOptions, SendResult, SendError};
 use super::socket::UpstreamStream;
 use crate::protocol::body::RequestBody;
-use crate::protocol::headers::writer::Lines;
-use crate::protocol::http2::Reply;
+use crate::protocol::headers::writer::HeaderLines;
+use crate::protocol::http2::Responder;
 use crate::transport::write_through::write_through;
-use crate::upstream::error::Fault;
-use shared_io::Wires;
+use crate::upstream::error::TransportError;
+use shared_io::SharedIo;
 use upload::Upload;
 
-pub(crate) use body::Content;
+pub(crate) use body::Http1Body;
 
 /// A connection that carries one request at a time. Dropping it closes it, whoever still reads from it.
-pub(crate) struct Line(Rc<RefCell<Wires>>);
+pub(crate) struct Http1Connection(Rc<RefCell<SharedIo>>);
 
-impl Line {
+impl Http1Connection {
     /// Over `stream`, which counts as `open` for as long as it is.
-    pub(crate) fn new(stream: UpstreamStream, open: Option<Open>) -> Self {
-        Self(Rc::new(RefCell::new(Wires::new(stream, open))))
+    pub(crate) fn new(stream: UpstreamStream, guard: Option<CountGuard>) -> Self {
+        Self(Rc::new(RefCell::new(SharedIo::new(stream, guard))))
     }
 
     /// Whether the last exchange is over in both directions.
     pub(crate) fn is_ready(&self) -> bool {
-        self.0.borrow().uploading.is_none()
+        self.0.borrow().upload_task.is_none()
     }
 
     /// Whether the server has said that it takes no further requests.
-    pub(crate) fn is_last(&self) -> bool {
-        self.0.borrow().is_last
+    pub(crate) fn is_closing(&self) -> bool {
+        self.0.borrow().is_closing
     }
 
     /// Whether it is of no further use: the server has ended it, or has said something that nobody asked for.
-    pub(crate) fn is_over(&self) -> bool {
-        let mut wires = self.0.borrow_mut();
-        wires.is_last
-            || !wires.unread.bytes.is_empty()
-            || wires
+    pub(crate) fn is_unusable(&self) -> bool {
+        let mut shared = self.0.borrow_mut();
+        shared.is_closing
+            || !shared.unread.bytes.is_empty()
+            || shared
                 .poll_response(&mut Context::from_waker(Waker::noop()))
                 .is_ready()
     }
 
     /// Waits until the last exchange is over; false when the connection is.
-    pub(crate) async fn settled(&self) -> bool {
-        let uploading = self.0.borrow_mut().uploading.take();
+    pub(crate) async fn wait_ready(&self) -> bool {
+        let uploading = self.0.borrow_mut().upload_task.take();
         if let Some(uploading) = uploading {
             // Whatever came of it, the next look tells.
             let _ = uploading.await;
         }
-        !self.is_over()
+        !self.is_unusable()
     }
 
     /// Waits for the rest of the request body, and closes the connection if that stalls. Returns whether the body ended.
     pub(crate) fn supervise(&self, upload: LateUpload) -> impl Future<Output = bool> + use<> {
-        let wires = Rc::clone(&self.0);
+        let shared = Rc::clone(&self.0);
         async move {
-            let ended = poll_fn(|cx| wires.borrow_mut().poll_uploaded(cx));
+            let ended = poll_fn(|cx| shared.borrow_mut().poll_uploaded(cx));
             let has_ended = upload.supervise(ended).await;
             if !has_ended {
-                let closed = wires.borrow_mut().close();
+                let closed = shared.borrow_mut().close();
                 drop(closed);
             }
             has_ended
@@ -94,15 +94,15 @@ impl Line {
     }
 
     /// Sends a request with this head and `body`. What this gives waits for the head of the response.
-    pub(crate) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, manner: &Manner) -> Exchange {
-        let mut wires = self.0.borrow_mut();
-        wires.ask();
+    pub(crate) fn exchange<B>(&self, head: &Request<B>, body: RequestBody, options: &SendOptions) -> Exchange {
+        let mut shared = self.0.borrow_mut();
+        shared.begin_request();
         Exchange {
-            upload: Some(Upload::begin(head, &manner.lines, body, &mut wires.unsent)),
+            upload: Some(Upload::begin(head, &options.lines, body, &mut shared.unsent)),
             is_head: head.method() == Method::HEAD,
-            hints: manner.hints.clone(),
-            lines: manner.takes_lines.then(Lines::new),
-            wires: Rc::clone(&self.0),
+            hints: options.hints.clone(),
+            lines: options.allows_raw_lines.then(HeaderLines::new),
+            shared: Rc::clone(&self.0),
         }
     }
 
@@ -114,12 +114,12 @@ impl Line {
     }
 
     /// What the server sends and takes, once it has switched protocols; `None` when the connection is closed.
-    pub(crate) fn into_tunnel(self) -> Option<FarEnd> {
-        let mut wires = self.0.borrow_mut();
+    pub(crate) fn into_tunnel(self) -> Option<TunnelStream> {
+        let mut shared = self.0.borrow_mut();
         // A tunnel does not count toward `connections_max`, which limits requests. Its client connection is limited instead.
-        let (stream, _open) = wires.take()?;
-        let unread = Bytes::copy_from_slice(&wires.unread.bytes);
-        Some(FarEnd { unread, stream })
+        let (stream, _open) = shared.take()?;
+        let unread = Bytes::copy_from_slice(&shared.unread.bytes);
+        Some(TunnelStream { unread, stream })
     }
 
     /// Whether the server has acknowledged no byte of the last request.
@@ -128,7 +128,7 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for Http1Connection {
     fn drop(&mut self) {
         self.close();
     }
@@ -136,79 +136,79 @@ impl Drop for Line {
 
 /// One request, until the head of its response has come.
 pub(crate) struct Exchange {
-    wires: Rc<RefCell<Wires>>,
+    shared: Rc<RefCell<SharedIo>>,
     /// `None` once all of the request is sent.
     upload: Option<Upload>,
     is_head: bool,
-    hints: Option<Arc<Reply>>,
-    lines: Option<Lines>,
+    hints: Option<Arc<Responder>>,
+    lines: Option<HeaderLines>,
 }
 
 impl Future for Exchange {
-    type Output = Sent;
+    type Output = SendResult;
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
-        let answered = ready!(self.get_mut().poll_response(cx));
-        let answered = answered.map(|response| response.map(super::message::Content::Http1));
-        Poll::Ready(answered.map_err(Unanswered::Failed))
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<SendResult> {
+        let result = ready!(self.get_mut().poll_response(cx));
+        let result = result.map(|response| response.map(super::message::UpstreamBody::Http1));
+        Poll::Ready(result.map_err(SendError::Failed))
     }
 }
 
 impl Exchange {
-    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<Content>, Fault>> {
-        let wires = &mut *self.wires.borrow_mut();
+    fn poll_response(&mut self, cx: &mut Context<'_>) -> Poll<Result<Response<Http1Body>, TransportError>> {
+        let shared = &mut *self.shared.borrow_mut();
         if let Some(upload) = &mut self.upload
-            && upload.poll(wires, cx)?.is_ready()
+            && upload.poll(shared, cx)?.is_ready()
         {
             self.upload = None;
         }
         loop {
-            if wires.unread.bytes.is_empty() && ready!(wires.poll_response(cx))? == 0 {
-                return Poll::Ready(Err(Fault::Ended));
+            if shared.unread.bytes.is_empty() && ready!(shared.poll_response(cx))? == 0 {
+                return Poll::Ready(Err(TransportError::Closed));
             }
             let taken = head::take(
-                &mut wires.heads,
-                &mut wires.unread.bytes,
+                &mut shared.scanner,
+                &mut shared.unread.bytes,
                 self.is_head,
                 self.lines.as_mut(),
             );
             let Some((response, body)) = taken.map_err(io::Error::from)? else {
-                if ready!(wires.poll_fill(cx))? == 0 {
-                    return Poll::Ready(Err(Fault::Ended));
+                if ready!(shared.poll_fill(cx))? == 0 {
+                    return Poll::Ready(Err(TransportError::Closed));
                 }
                 continue;
             };
             let status = response.status();
             if status.is_informational() && status != StatusCode::SWITCHING_PROTOCOLS {
                 if let Some(hints) = &self.hints {
-                    hints.hint(status, response.headers());
+                    hints.forward_interim(status, response.headers());
                 }
                 continue;
             }
-            wires.heard(&response, &body);
-            if body.is_over() {
-                wires.unread.end_message();
+            shared.on_response(&response, &body);
+            if body.is_done() {
+                shared.unread.end_message();
             }
             if let Some(upload) = self.upload.take() {
-                wires.uploading = Some(tokio::task::spawn_local(upload::finish(
+                shared.upload_task = Some(tokio::task::spawn_local(upload::finish(
                     upload,
-                    Rc::clone(&self.wires),
+                    Rc::clone(&self.shared),
                 )));
             }
-            let content = Content::new(&self.wires, body, self.lines.take());
+            let content = Http1Body::new(&self.shared, body, self.lines.take());
             return Poll::Ready(Ok(response.map(|()| content)));
         }
     }
 }
 
 /// The server's end of a connection that has switched protocols.
-pub(crate) struct FarEnd {
+pub(crate) struct TunnelStream {
     /// What came with the switch.
     unread: Bytes,
     stream: UpstreamStream,
 }
 
-impl AsyncRead for FarEnd {
+impl AsyncRead for TunnelStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if this.unread.is_empty() {
@@ -220,4 +220,4 @@ impl AsyncRead for FarEnd {
     }
 }
 
-write_through!(impl[] for FarEnd, to stream);
+write_through!(impl[] for TunnelStream, to stream);

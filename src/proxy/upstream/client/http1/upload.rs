@@ -11,11 +11,11 @@ use http::{Request, header};
 use hyper::body::Body as _;
 
 use super::head;
-use super::shared_io::Wires;
+use super::shared_io::SharedIo;
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http1::{Encoder, Unsent};
-use crate::upstream::error::Fault;
+use crate::protocol::http1::{Encoder, WriteBuffer};
+use crate::upstream::error::TransportError;
 
 /// What is left to send of a request.
 pub(super) struct Upload {
@@ -29,19 +29,19 @@ impl Upload {
         request: &Request<B>,
         lines: &[u8],
         body: RequestBody,
-        unsent: &mut Unsent,
+        unsent: &mut WriteBuffer,
     ) -> Self {
         let headers = request.headers();
-        let (encoder, unfit) = if body.is_end_stream() {
-            (Encoder::Over, header::TRANSFER_ENCODING)
+        let (encoder, omitted) = if body.is_end_stream() {
+            (Encoder::Done, header::TRANSFER_ENCODING)
         } else if headers.contains_key(header::TRANSFER_ENCODING) {
             (Encoder::chunked(headers), header::CONTENT_LENGTH)
         } else {
             let length = content_length(headers).or_else(|| body.size_hint().exact());
             (Encoder::Length(length.unwrap_or(0)), header::TRANSFER_ENCODING)
         };
-        let text = unsent.text();
-        head::write(request, &unfit, text);
+        let text = unsent.buffer_mut();
+        head::write(request, &omitted, text);
         text.extend_from_slice(lines);
         if let Encoder::Length(length) = encoder
             && !headers.contains_key(header::CONTENT_LENGTH)
@@ -57,24 +57,24 @@ impl Upload {
     ///
     /// # Errors
     /// The body broke off, or has another length than its head says.
-    pub(super) fn poll(&mut self, wires: &mut Wires, cx: &mut Context<'_>) -> Poll<Result<(), Fault>> {
+    pub(super) fn poll(&mut self, shared: &mut SharedIo, cx: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
         loop {
-            let mut is_awaited = false;
-            while !self.encoder.is_over() && wires.unsent.has_room() {
+            let mut is_body_pending = false;
+            while !self.encoder.is_done() && shared.unsent.has_capacity() {
                 let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) else {
-                    is_awaited = true;
+                    is_body_pending = true;
                     break;
                 };
                 let is_last = self.body.is_end_stream();
-                let put = self.encoder.put(frame.transpose()?, is_last, &mut wires.unsent);
-                put.map_err(|_| Fault::Cut)?;
+                let put = self.encoder.encode(frame.transpose()?, is_last, &mut shared.unsent);
+                put.map_err(|_| TransportError::BodyTooShort)?;
             }
-            ready!(wires.poll_flush(cx))?;
+            ready!(shared.poll_flush(cx))?;
             // After a failed write, the client's connection discards the rest within `discard_timeout`.
-            if self.encoder.is_over() || wires.has_write_failed() {
+            if self.encoder.is_done() || shared.has_write_failed() {
                 return Poll::Ready(Ok(()));
             }
-            if is_awaited {
+            if is_body_pending {
                 return Poll::Pending;
             }
         }
@@ -82,11 +82,11 @@ impl Upload {
 }
 
 /// Sends the rest of a request whose response has begun. Where that fails, so does the connection.
-pub(super) async fn finish(mut upload: Upload, wires: Rc<RefCell<Wires>>) {
-    let sent = poll_fn(|cx| upload.poll(&mut wires.borrow_mut(), cx)).await;
-    wires.borrow_mut().end_upload();
+pub(super) async fn finish(mut upload: Upload, shared: Rc<RefCell<SharedIo>>) {
+    let sent = poll_fn(|cx| upload.poll(&mut shared.borrow_mut(), cx)).await;
+    shared.borrow_mut().end_upload();
     if sent.is_err() {
-        let closed = wires.borrow_mut().close();
+        let closed = shared.borrow_mut().close();
         drop(closed);
     }
 }

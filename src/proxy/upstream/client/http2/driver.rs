@@ -15,9 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::Sender;
-use super::multiplexed::{Multiplexed, STREAMS_MAX};
-use crate::protocol::http2::{DATA_FRAME_BUDGET, Inflows, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, TurnLimited};
-use crate::upstream::client::connection_count::Open;
+use super::multiplexed::{Http2Connection, STREAMS_MAX};
+use crate::protocol::http2::{DATA_FRAME_BUDGET, RecvBodies, RESET_STREAMS_MAX, SEND_BUFFER_BYTES, BudgetedIo};
+use crate::upstream::client::connection_count::CountGuard;
 use crate::upstream::client::message::RESPONSE_HEAD_BYTES_MAX;
 
 /// Receive window of a stream: 256 MB/s at a round-trip time of 0.5 ms. A slow client makes Weir buffer this much.
@@ -36,8 +36,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The I/O side of a connection.
 pub(crate) struct Driver<T> {
-    connection: Connection<TurnLimited<T>, Bytes>,
-    inflows: Rc<Inflows>,
+    connection: Connection<BudgetedIo<T>, Bytes>,
+    inflows: Rc<RecvBodies>,
     keepalive: Option<Keepalive>,
 }
 
@@ -54,7 +54,7 @@ struct Keepalive {
 pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
     io: T,
 ) -> Result<(Sender, Driver<T>), h2::Error> {
-    let inflows = Rc::<Inflows>::default();
+    let inflows = Rc::<RecvBodies>::default();
     let (requests, mut connection) = Builder::new()
         .enable_push(false)
         .initial_window_size(STREAM_WINDOW)
@@ -67,7 +67,7 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
         .max_local_error_reset_streams(None)
         // Until the server's SETTINGS arrive.
         .initial_max_send_streams(1)
-        .handshake(TurnLimited::new(io, &inflows))
+        .handshake(BudgetedIo::new(io, &inflows))
         .await?;
     let keepalive = connection.ping_pong().map(|pings| Keepalive {
         pings,
@@ -84,19 +84,19 @@ pub(crate) async fn handshake<T: AsyncRead + AsyncWrite + Unpin>(
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
     /// Runs the connection to its end, and tells the pool how many streams the server allows.
-    pub(crate) async fn run(mut self, shared: Weak<Multiplexed>, mut open: Option<Open>) {
+    pub(crate) async fn run(mut self, shared: Weak<Http2Connection>, mut guard: Option<CountGuard>) {
         let mut settings_timeout = pin!(sleep(SETTINGS_TIMEOUT));
         let ended = poll_fn(|cx| {
             let polled = self.poll(cx);
-            match (shared.upgrade().filter(|shared| !shared.is_closed()), &open) {
-                (Some(shared), Some(open)) => {
-                    shared.allow_streams(self.connection.max_concurrent_send_streams(), &open.queue);
-                    if !shared.is_settled() && settings_timeout.as_mut().poll(cx).is_ready() {
-                        shared.settle(&open.queue);
+            match (shared.upgrade().filter(|shared| !shared.is_closed()), &guard) {
+                (Some(shared), Some(guard)) => {
+                    shared.set_streams_max(self.connection.max_concurrent_send_streams(), &guard.queue);
+                    if !shared.has_settings() && settings_timeout.as_mut().poll(cx).is_ready() {
+                        shared.accept_settings(&guard.queue);
                     }
                 }
                 // A connection that only finishes its streams must not prevent its replacement.
-                _ => open = None,
+                _ => guard = None,
             }
             polled
         });
@@ -107,7 +107,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin> Driver<T> {
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), h2::Error>> {
         let polled = Pin::new(&mut self.connection).poll(cx);
-        let has_read = self.inflows.end_turn() > 0;
+        let has_read = self.inflows.end_poll() > 0;
         match &mut self.keepalive {
             Some(keepalive) if polled.is_pending() => {
                 ready!(keepalive.poll_expired(has_read, cx));
@@ -148,22 +148,22 @@ mod tests {
     use tokio::io::{DuplexStream, duplex};
     use tokio::task::{LocalSet, spawn_local};
 
-    use super::super::Upload;
+    use super::super::UploadTask;
     use super::*;
     use crate::protocol::body::request::RequestBody;
-    use crate::upstream::client::message::Unanswered;
-    use crate::upstream::error::{Loss, UpstreamError};
+    use crate::upstream::client::message::SendError;
+    use crate::upstream::error::{LossReason, UpstreamError};
 
     /// Sends a request that gets no response. Returns how it was lost, and after how many seconds.
-    async fn lose_request(io: DuplexStream) -> (Option<Loss>, u64) {
+    async fn lose_request(io: DuplexStream) -> (Option<LossReason>, u64) {
         let (sender, driver) = handshake(io).await.unwrap();
         spawn_local(driver.run(Weak::new(), None));
         let request = Request::get("http://a/").body(RequestBody::Empty).unwrap();
         let sent = Instant::now();
-        let Err(Unanswered::Failed(fault)) = sender.send(request, None, &Upload::default()).await else {
+        let Err(SendError::Failed(fault)) = sender.send(request, None, &UploadTask::default()).await else {
             panic!("the request did not fail");
         };
-        (Loss::of(&UpstreamError::Broken(fault)), sent.elapsed().as_secs())
+        (LossReason::from_error(&UpstreamError::Broken(fault)), sent.elapsed().as_secs())
     }
 
     #[tokio::test(start_paused = true)]
@@ -179,7 +179,7 @@ mod tests {
             };
             let both = async { tokio::join!(server, lose_request(near)) };
             let (_server, lost) = LocalSet::new().run_until(both).await;
-            assert_eq!(lost, (Some(Loss::Unknown), closed_after));
+            assert_eq!(lost, (Some(LossReason::Unknown), closed_after));
         }
     }
 }

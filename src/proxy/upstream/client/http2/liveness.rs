@@ -14,41 +14,41 @@ use crate::transport::write_through::write_through;
 
 /// Since when a server has owed a sign of life.
 #[derive(Default)]
-pub(crate) struct Silence(Cell<Option<Instant>>);
+pub(crate) struct SilenceTimer(Cell<Option<Instant>>);
 
-impl Silence {
+impl SilenceTimer {
     /// The server is sent a request at `now`.
-    pub(crate) fn ask(&self, now: Instant) {
+    pub(crate) fn start(&self, now: Instant) {
         if self.0.get().is_none() {
             self.0.set(Some(now));
         }
     }
 
     /// Whether it has said nothing for `longest` after it was asked.
-    pub(crate) fn lasts(&self, longest: Duration) -> bool {
-        self.0.get().is_some_and(|since| since.elapsed() >= longest)
+    pub(crate) fn exceeds(&self, limit: Duration) -> bool {
+        self.0.get().is_some_and(|since| since.elapsed() >= limit)
     }
 }
 
 /// Ends a silence with whatever is read.
-pub(crate) struct Heard<T> {
+pub(crate) struct ReadMonitor<T> {
     io: T,
-    silence: Rc<Silence>,
+    silence: Rc<SilenceTimer>,
 }
 
-impl<T> Heard<T> {
+impl<T> ReadMonitor<T> {
     /// Around `io`, with the silence that it ends.
-    pub(crate) fn new(io: T) -> (Self, Rc<Silence>) {
-        let silence = Rc::<Silence>::default();
-        let heard = Self {
+    pub(crate) fn new(io: T) -> (Self, Rc<SilenceTimer>) {
+        let silence = Rc::<SilenceTimer>::default();
+        let monitor = Self {
             io,
             silence: Rc::clone(&silence),
         };
-        (heard, silence)
+        (monitor, silence)
     }
 }
 
-impl<T: AsyncRead + Unpin> AsyncRead for Heard<T> {
+impl<T: AsyncRead + Unpin> AsyncRead for ReadMonitor<T> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let polled = Pin::new(&mut this.io).poll_read(cx, buf);
@@ -59,4 +59,4 @@ impl<T: AsyncRead + Unpin> AsyncRead for Heard<T> {
     }
 }
 
-write_through!(impl[T: AsyncWrite + Unpin] for Heard<T>, to io);
+write_through!(impl[T: AsyncWrite + Unpin] for ReadMonitor<T>, to io);

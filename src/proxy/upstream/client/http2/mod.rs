@@ -23,22 +23,22 @@ use http::{Request, Response};
 use hyper::body::Body as _;
 use tokio::task::JoinHandle;
 
-use super::message::{Content, Sent, Unanswered};
+use super::message::{UpstreamBody, SendResult, SendError};
 use crate::protocol::body::RequestBody;
 use crate::protocol::headers::hop_by_hop::content_length;
-use crate::protocol::http2::{Inflows, Outflow, Reply};
+use crate::protocol::http2::{RecvBodies, BodySender, Responder};
 
 pub(crate) use driver::handshake;
 
 /// Opens streams on one connection. The connection closes after this and all its streams are dropped.
 pub(crate) struct Sender {
     requests: SendRequest<Bytes>,
-    inflows: Rc<Inflows>,
+    inflows: Rc<RecvBodies>,
 }
 
 /// The task that sends the rest of a request body. Dropping this cancels it.
 #[derive(Default)]
-pub(crate) struct Upload(RefCell<Option<JoinHandle<()>>>);
+pub(crate) struct UploadTask(RefCell<Option<JoinHandle<()>>>);
 
 impl Sender {
     /// Whether the connection has failed, received GOAWAY or used up its stream IDs.
@@ -51,9 +51,9 @@ impl Sender {
     pub(crate) fn send(
         &self,
         request: Request<RequestBody>,
-        hints: Option<Arc<Reply>>,
-        upload: &Upload,
-    ) -> impl Future<Output = Sent> + use<> {
+        hints: Option<Arc<Responder>>,
+        upload: &UploadTask,
+    ) -> impl Future<Output = SendResult> + use<> {
         let response = self.open(request, upload);
         let inflows = Rc::clone(&self.inflows);
         async move {
@@ -61,14 +61,14 @@ impl Sender {
             let response = poll_fn(|cx| poll_response(&mut response, hints.as_deref(), cx)).await;
             let (head, body) = response.map_err(failed)?.into_parts();
             let length = content_length(&head.headers);
-            let body = Content::Http2(inflows.receive(body, length));
+            let body = UpstreamBody::Http2(inflows.register(body, length));
             Ok(Response::from_parts(head, body))
         }
     }
 
-    fn open(&self, request: Request<RequestBody>, upload: &Upload) -> Result<ResponseFuture, Unanswered> {
+    fn open(&self, request: Request<RequestBody>, upload: &UploadTask) -> Result<ResponseFuture, SendError> {
         if self.is_closed() {
-            return Err(Unanswered::Unsent(request.into_body()));
+            return Err(SendError::Unsent(request.into_body()));
         }
         let (head, body) = request.into_parts();
         let is_empty = body.is_end_stream();
@@ -83,13 +83,13 @@ impl Sender {
     }
 }
 
-impl Upload {
+impl UploadTask {
     pub(crate) fn is_running(&self) -> bool {
         self.0.borrow().as_ref().is_some_and(|task| !task.is_finished())
     }
 
     /// Waits until the body is sent or has failed.
-    pub(crate) async fn ended(&self) {
+    pub(crate) async fn wait(&self) {
         poll_fn(|cx| match self.0.borrow_mut().as_mut() {
             Some(task) => task.poll_unpin(cx).map(drop),
             None => Poll::Ready(()),
@@ -100,7 +100,7 @@ impl Upload {
     fn start(&self, stream: SendStream<Bytes>, body: RequestBody) {
         let mut sending = Box::pin(async move {
             // A failure resets the stream, which the reader of the response reports.
-            let _ = Outflow::new(stream, ()).send_body(pin!(body)).await;
+            let _ = BodySender::new(stream, ()).send_body(pin!(body)).await;
         });
         // A body that has already arrived needs no task, and leaves in one write with its headers.
         if sending.as_mut().now_or_never().is_none() {
@@ -109,25 +109,25 @@ impl Upload {
     }
 }
 
-impl Drop for Upload {
+impl Drop for UploadTask {
     fn drop(&mut self) {
         self.0.take().iter().for_each(JoinHandle::abort);
     }
 }
 
-fn failed(error: h2::Error) -> Unanswered {
-    Unanswered::Failed(error.into())
+fn failed(error: h2::Error) -> SendError {
+    SendError::Failed(error.into())
 }
 
 fn poll_response(
     response: &mut ResponseFuture,
-    hints: Option<&Reply>,
+    hints: Option<&Responder>,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Response<h2::RecvStream>, h2::Error>> {
     while let Some(hints) = hints
         && let Some(hint) = ready!(response.poll_informational(cx)).transpose()?
     {
-        hints.hint(hint.status(), hint.headers());
+        hints.forward_interim(hint.status(), hint.headers());
     }
     response.poll_unpin(cx)
 }

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 use http::Request;
 
 use crate::protocol::body::RequestBody;
-use crate::protocol::http2::Reply;
+use crate::protocol::http2::Responder;
 use crate::upstream::client::http2;
-use crate::upstream::client::http2::liveness::Silence;
-use crate::upstream::client::message::Sent;
-use crate::upstream::client::pending_queue::Queue;
+use crate::upstream::client::http2::liveness::SilenceTimer;
+use crate::upstream::client::message::SendResult;
+use crate::upstream::client::pending_queue::PendingQueue;
 
 /// Most requests that share one HTTP/2 connection, if the server allows as many: the least that RFC 9113 §6.5.2
 /// recommends. More would share one window, and one processor of the server.
@@ -26,27 +26,27 @@ pub(crate) fn is_past(until: Option<Instant>) -> bool {
 }
 
 /// An HTTP/2 connection.
-pub(crate) struct Multiplexed {
+pub(crate) struct Http2Connection {
     pub(crate) sender: http2::Sender,
-    pub(crate) in_use: Cell<usize>,
+    pub(crate) active_streams: Cell<usize>,
     /// Streams that the server allows; one until it has said.
     pub(crate) streams_max: Cell<usize>,
     /// The server has said how many, or took too long to.
-    pub(crate) is_settled: Cell<bool>,
+    pub(crate) has_settings: Cell<bool>,
     /// The server has said GOAWAY.
-    pub(crate) is_leaving: Cell<bool>,
+    pub(crate) has_goaway: Cell<bool>,
     /// A server that is silent for as long as a response may take gets no further requests, until it says anything.
-    pub(crate) silence: Rc<Silence>,
+    pub(crate) silence: Rc<SilenceTimer>,
     pub(crate) silence_max: Duration,
-    pub(crate) idle_since: Cell<u32>,
+    pub(crate) idle_since_tick: Cell<u32>,
     /// When it is over, once it is idle, before that is too long ago.
-    pub(crate) idle_until: Cell<Option<Instant>>,
+    pub(crate) idle_deadline: Cell<Option<Instant>>,
 }
 
-impl Multiplexed {
+impl Http2Connection {
     /// Whether it is known how many streams the server allows.
-    pub(crate) fn is_settled(&self) -> bool {
-        self.is_settled.get()
+    pub(crate) fn has_settings(&self) -> bool {
+        self.has_settings.get()
     }
 
     /// Whether h2 opens no further streams.
@@ -54,51 +54,51 @@ impl Multiplexed {
         self.sender.is_closed()
     }
 
-    pub(crate) fn has_room(&self) -> bool {
-        self.in_use.get() < self.streams_max.get() && !self.is_closing()
+    pub(crate) fn has_capacity(&self) -> bool {
+        self.active_streams.get() < self.streams_max.get() && !self.is_closing()
     }
 
     /// Whether it takes no further requests, as far as is known.
     fn is_closing(&self) -> bool {
         self.sender.is_closed()
-            || self.is_leaving.get()
-            || self.silence.lasts(self.silence_max)
-            || self.is_past()
+            || self.has_goaway.get()
+            || self.silence.exceeds(self.silence_max)
+            || self.is_idle_expired()
     }
 
     /// Whether it has been idle for as long as the configuration allows.
-    pub(crate) fn is_past(&self) -> bool {
-        self.in_use.get() == 0 && is_past(self.idle_until.get())
+    pub(crate) fn is_idle_expired(&self) -> bool {
+        self.active_streams.get() == 0 && is_past(self.idle_deadline.get())
     }
 
     /// Whether it is of no use to anybody.
-    pub(crate) fn is_over(&self) -> bool {
-        self.sender.is_closed() || self.in_use.get() == 0 && self.is_closing()
+    pub(crate) fn is_unusable(&self) -> bool {
+        self.sender.is_closed() || self.active_streams.get() == 0 && self.is_closing()
     }
 
     /// Records that the server allows this many streams, and wakes `pending` if that is new.
-    pub(super) fn allow_streams(&self, streams: usize, pending: &Queue) {
-        let former = self.streams_max.replace(streams.min(STREAMS_MAX));
-        if self.streams_max.get() != former {
-            self.settle(pending);
+    pub(super) fn set_streams_max(&self, streams: usize, pending: &PendingQueue) {
+        let previous = self.streams_max.replace(streams.min(STREAMS_MAX));
+        if self.streams_max.get() != previous {
+            self.accept_settings(pending);
         }
     }
 
     /// Stops waiting for the server's settings, and wakes `pending`.
-    pub(super) fn settle(&self, pending: &Queue) {
-        self.is_settled.set(true);
-        pending.room_for_many();
+    pub(super) fn accept_settings(&self, pending: &PendingQueue) {
+        self.has_settings.set(true);
+        pending.wake_all();
     }
 
     /// Sends `request` at `now`, and returns a future for the response headers.
     pub(crate) fn send(
         &self,
         request: Request<RequestBody>,
-        hints: Option<Arc<Reply>>,
-        upload: &http2::Upload,
+        hints: Option<Arc<Responder>>,
+        upload: &http2::UploadTask,
         now: Instant,
-    ) -> impl Future<Output = Sent> + use<> {
-        self.silence.ask(now);
+    ) -> impl Future<Output = SendResult> + use<> {
+        self.silence.start(now);
         self.sender.send(request, hints, upload)
     }
 }

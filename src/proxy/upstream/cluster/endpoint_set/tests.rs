@@ -10,10 +10,10 @@ use super::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn endpoints(upstream: &str) -> Endpoints {
+fn endpoints(upstream: &str) -> EndpointSet {
     let yaml = format!("node_id: a\nupstreams: [{{name: u, {upstream}}}]\n");
     let config = Config::from_yaml("test", &yaml).unwrap();
-    Endpoints::new(&Arc::new(config.upstreams[0].clone()))
+    EndpointSet::new(&Arc::new(config.upstreams[0].clone()))
 }
 
 /// Addresses at the port that targets have unless they say another.
@@ -22,46 +22,46 @@ fn ips(texts: &[&str]) -> Vec<SocketAddr> {
     texts.iter().map(address).collect()
 }
 
-fn standings(endpoints: &Endpoints) -> Vec<(String, Standing)> {
-    let places = endpoints.snapshot().places;
-    let place = |place: Place| (place.endpoint.address.ip().to_string(), place.standing);
-    places.into_iter().map(place).collect()
+fn statuses(endpoints: &EndpointSet) -> Vec<(String, EndpointStatus)> {
+    let states = endpoints.snapshot().endpoints;
+    let state = |state: EndpointState| (state.endpoint.address.ip().to_string(), state.status);
+    states.into_iter().map(state).collect()
 }
 
-fn nth(endpoints: &Endpoints, index: usize) -> Arc<Endpoint> {
-    Arc::clone(&endpoints.snapshot().places[index].endpoint)
+fn nth(endpoints: &EndpointSet, index: usize) -> Arc<Endpoint> {
+    Arc::clone(&endpoints.snapshot().endpoints[index].endpoint)
 }
 
 #[test]
 fn a_name_becomes_as_many_endpoints_as_it_has_addresses_and_those_that_stay_keep_their_standing() {
     let mut endpoints = endpoints("targets: ['http://a.test', 'http://10.0.0.9']");
     let now = Instant::now();
-    assert_eq!(standings(&endpoints).len(), 1);
-    assert!(endpoints.resolved(0, &ips(&["10.0.0.2", "10.0.0.1"]), now));
+    assert_eq!(statuses(&endpoints).len(), 1);
+    assert!(endpoints.set_addresses(0, &ips(&["10.0.0.2", "10.0.0.1"]), now));
     // Rotated: the same.
-    assert!(!endpoints.resolved(0, &ips(&["10.0.0.1", "10.0.0.2", "10.0.0.1"]), now));
+    assert!(!endpoints.set_addresses(0, &ips(&["10.0.0.1", "10.0.0.2", "10.0.0.1"]), now));
     let second = nth(&endpoints, 1);
     assert!(endpoints.eject(&second, now));
-    assert!(endpoints.resolved(0, &ips(&["10.0.0.2", "10.0.0.3"]), now));
+    assert!(endpoints.set_addresses(0, &ips(&["10.0.0.2", "10.0.0.3"]), now));
     let expected = [
-        ("10.0.0.2".to_owned(), Standing::Ejected),
-        ("10.0.0.3".to_owned(), Standing::Good),
-        ("10.0.0.9".to_owned(), Standing::Good),
+        ("10.0.0.2".to_owned(), EndpointStatus::Ejected),
+        ("10.0.0.3".to_owned(), EndpointStatus::Healthy),
+        ("10.0.0.9".to_owned(), EndpointStatus::Healthy),
     ];
-    assert_eq!(standings(&endpoints), expected);
+    assert_eq!(statuses(&endpoints), expected);
     assert!(Arc::ptr_eq(&second, &nth(&endpoints, 0)));
     // A name server that fails takes nothing away.
-    assert!(!endpoints.unresolved(0));
-    assert_eq!(standings(&endpoints), expected);
+    assert!(!endpoints.record_lookup_failure(0));
+    assert_eq!(statuses(&endpoints), expected);
 }
 
 #[test]
 fn an_upstream_resolves_until_every_name_has_been_looked_up_or_one_has_addresses() {
     let mut endpoints = endpoints("targets: ['http://a.test', 'http://b.test']");
     assert!(endpoints.snapshot().is_resolving);
-    assert!(endpoints.unresolved(0) && endpoints.snapshot().is_resolving);
-    assert!(endpoints.unresolved(1) && !endpoints.snapshot().is_resolving);
-    assert!(endpoints.resolved(1, &ips(&["::1"]), Instant::now()));
+    assert!(endpoints.record_lookup_failure(0) && endpoints.snapshot().is_resolving);
+    assert!(endpoints.record_lookup_failure(1) && !endpoints.snapshot().is_resolving);
+    assert!(endpoints.set_addresses(1, &ips(&["::1"]), Instant::now()));
     assert_eq!(nth(&endpoints, 0).name, "b.test:80 (::1)");
 }
 
@@ -74,10 +74,10 @@ fn what_fails_is_left_out_within_the_share_and_comes_back_when_its_time_is_over(
     let (first, second) = (nth(&endpoints, 0), nth(&endpoints, 1));
     assert!(endpoints.eject(&first, now) && !endpoints.eject(&first, now));
     assert!(!endpoints.eject(&second, now));
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [0, 20]);
-    assert_eq!(endpoints.snapshot().next_return, Some(now + 10 * SECOND));
-    assert!(!endpoints.take_back(now + 9 * SECOND) && endpoints.take_back(now + 10 * SECOND));
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [20, 20]);
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 20]);
+    assert_eq!(endpoints.snapshot().next_readmission, Some(now + 10 * SECOND));
+    assert!(!endpoints.end_ejections(now + 9 * SECOND) && endpoints.end_ejections(now + 10 * SECOND));
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 20]);
 }
 
 #[test]
@@ -88,11 +88,11 @@ fn when_none_stands_well_all_are_used() {
     );
     let now = Instant::now();
     let (first, second) = (nth(&endpoints, 0), nth(&endpoints, 1));
-    assert!(endpoints.checked(&first, false, now));
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [0, 60]);
+    assert!(endpoints.record_check(&first, false, now));
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [0, 60]);
     assert!(endpoints.eject(&second, now));
     assert!(endpoints.snapshot().is_panic());
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [20, 60]);
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 60]);
 }
 
 #[test]
@@ -101,39 +101,39 @@ fn a_slow_start_raises_the_share_of_what_comes_back_but_not_at_the_start() {
         "targets: ['http://a.test', 'http://10.0.0.9'], slow_start: 20s, ejection: {base_time: 1s}",
     );
     let (now, slow) = (Instant::now(), 20 * SECOND);
-    endpoints.resolved(0, &ips(&["10.0.0.1"]), now);
-    assert_eq!(endpoints.snapshot().weights(slow, now).of, [20, 20]);
+    endpoints.set_addresses(0, &ips(&["10.0.0.1"]), now);
+    assert_eq!(endpoints.snapshot().weights(slow, now).values, [20, 20]);
     assert!(endpoints.eject(&nth(&endpoints, 0), now));
     let back = now + SECOND;
-    assert!(endpoints.take_back(back));
+    assert!(endpoints.end_ejections(back));
     let at = |after: Duration| endpoints.snapshot().weights(slow, back + after);
     assert_eq!(
-        (at(Duration::ZERO).of, at(Duration::ZERO).until),
+        (at(Duration::ZERO).values, at(Duration::ZERO).valid_until),
         (vec![1, 20], Some(back + SECOND))
     );
-    assert_eq!(at(10 * SECOND).of, [10, 20]);
-    assert_eq!((at(slow).of, at(slow).until), (vec![20, 20], None));
+    assert_eq!(at(10 * SECOND).values, [10, 20]);
+    assert_eq!((at(slow).values, at(slow).valid_until), (vec![20, 20], None));
     // So does an address that joins later.
-    endpoints.resolved(0, &ips(&["10.0.0.1", "10.0.0.2"]), back + slow);
-    assert_eq!(endpoints.snapshot().weights(slow, back + slow).of, [20, 1, 20]);
+    endpoints.set_addresses(0, &ips(&["10.0.0.1", "10.0.0.2"]), back + slow);
+    assert_eq!(endpoints.snapshot().weights(slow, back + slow).values, [20, 1, 20]);
 }
 
 /// Addresses of one name, with these priorities.
-fn ranked(priorities: &[u32], more: &str) -> Endpoints {
+fn ranked(priorities: &[u32], more: &str) -> EndpointSet {
     let mut endpoints = endpoints(&format!("targets: ['http://a.test'], {more}"));
     let address = |(host, &priority)| Address {
         priority,
         ..SocketAddr::from(([10, 0, 0, host], 80)).into()
     };
     let addresses: Vec<_> = (1..).zip(priorities).map(address).collect();
-    endpoints.resolved(0, &addresses, Instant::now());
+    endpoints.set_addresses(0, &addresses, Instant::now());
     endpoints
 }
 
 #[test]
 fn a_standby_is_used_only_while_all_endpoints_before_it_are_out() {
     let (mut endpoints, now) = (ranked(&[0, 0, 10], ""), Instant::now());
-    let weights = |endpoints: &Endpoints| endpoints.snapshot().weights(Duration::ZERO, now).of;
+    let weights = |endpoints: &EndpointSet| endpoints.snapshot().weights(Duration::ZERO, now).values;
     assert_eq!(weights(&endpoints), [20, 20, 0]);
     assert!(endpoints.eject(&nth(&endpoints, 0), now));
     assert_eq!(weights(&endpoints), [0, 20, 0]);
@@ -149,10 +149,10 @@ fn an_unroutable_address_never_replaces_a_routable_one() {
     let unroutable = Address::new(ips(&["::2"])[0], 0, |_| false);
     let (mut endpoints, now) = (ranked(&[0, unroutable.priority], ""), Instant::now());
     endpoints.eject(&nth(&endpoints, 0), now);
-    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).of, [20, 0]);
+    assert_eq!(endpoints.snapshot().weights(Duration::ZERO, now).values, [20, 0]);
     let alone = ranked(&[unroutable.priority], "").snapshot();
     assert_eq!(
-        (alone.weights(Duration::ZERO, now).of, alone.is_panic()),
+        (alone.weights(Duration::ZERO, now).values, alone.is_panic()),
         (vec![20], false)
     );
 }
